@@ -191,12 +191,13 @@ function listNamespaces() {
   );
 }
 
-/** Every step can be repeated, because Kubernetes reruns a Job that fails. */
-function addRegion() {
-  const { name, policy, witness, second } =
-    /** @type {{ name: string, policy: string, witness?: boolean, second: { name: string, policy: string } }} */ (
-      parseJson(env("CHART_REGION"))
-    );
+/**
+ * Checks the policy of database 0, and creates database 1.
+ *
+ * @param {string} policy
+ * @param {{ name: string, policy: string }} second
+ */
+function prepareDatabases(policy, second) {
   const namespaces = listNamespaces();
   const actual = namespaces.find((each) => each.name === "default")?.policy;
   if (actual !== policy) {
@@ -204,12 +205,25 @@ function addRegion() {
     const next =
       actual === second.policy
         ? `Install this release with policy: ${actual}`
-        : `In a pod of the first release, run: kvorum namespace set default --policy ${policy}`;
+        : `Install this release without a policy. Or, to preview a change, run in a pod of the first release: kvorum namespace set default --policy ${policy}`;
     console.error(`Database 0 has the ${actual} policy, so the region was not added. ${next}`);
     process.exit(1);
   }
   if (!namespaces.some((each) => each.name === second.name || each.database === 1))
     atSeeds("namespace", "create", second.name, "--policy", second.policy, "--database", "1");
+}
+
+/** Every step can be repeated, because Kubernetes reruns a Job that fails. */
+function addRegion() {
+  const {
+    name,
+    policy = "",
+    witness,
+    second,
+  } = /** @type {{ name: string, policy?: string, witness?: boolean, second: { name: string, policy: string } }} */ (
+    parseJson(env("CHART_REGION"))
+  );
+  if (policy !== "") prepareDatabases(policy, second);
   if (witness === true) {
     const regions = /** @type {{ name: string }[]} */ (parseJson(atSeeds("region", "list", "--json")));
     const others = regions.map((each) => each.name).filter((each) => each !== name);

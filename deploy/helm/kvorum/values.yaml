@@ -65,11 +65,12 @@ networkPolicy:
   peers: []
 
 # A multi-region cluster consists of one release per region (see docs/guides/kubernetes-regions.md).
-# Each of these releases requires the same policy for database 0. Database 1 gets the other one.
+# Without `policy`, database 0 has the default policy, siblings, which suits most applications. Otherwise, set the same one in
+# every release. Database 1 then gets the other one.
 #   merge:  local speed, even in an isolated region; locks and limits hold only within each region
-#   strong: one value everywhere, so locks hold across regions; requests take round trips between regions
+#   strong: one value everywhere, so reads are never stale; requests take round trips between regions
 policy: ""
-# Join as a tiebreaker for two regions, which stores only the strong namespaces. Its three pods may share one node.
+# Join as a tiebreaker for two regions, which at first stores only the strong namespaces. Its three pods may share one node.
 witness: false
 # To add this release to a running cluster as a new region, set `join` to the name of that cluster's first release.
 join: ""

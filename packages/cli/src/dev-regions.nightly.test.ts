@@ -11,16 +11,7 @@ const at = (member: number, ...words: string[]) =>
 const say = (...words: string[]) => sandbox.run("dev", ...words, "--dir", "far");
 
 test("both regions keep serving during a network partition, and catch up afterward", async () => {
-  const far = [
-    "--regions",
-    "2",
-    "--members",
-    "2",
-    "--wan-latency-ms",
-    "60",
-    "--namespace",
-    "default:siblings",
-  ];
+  const far = ["--regions", "2", "--members", "2", "--wan-latency-ms", "60"];
   const dev = await sandbox.dev(...far, "--dir", "far", "--port-base", String(base));
   expect((await at(1, "put", "cart", "apples")).out).toContain("(members ");
   await eventually(async () => expect((await at(4, "get", "cart")).out).toBe("apples\n"));

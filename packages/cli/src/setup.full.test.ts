@@ -108,8 +108,6 @@ test.each([
   [["orchard"], "for a new cluster: kvorum setup orchard db-1"],
   [["orchard", "db-1", "--renew"], "run this from the directory of the original setup"],
   [["orchard", "db-1", "--policy", "crdt"], "merge"],
-  [["orchard", ...TWO_REGIONS], "--policy strong  one value everywhere"],
-  [["orchard", ...TWO_REGIONS, "--policy", "siblings"], "--policy merge   local speed"],
   [["orchard", ...machinesIn("eu"), "--witness", "tie"], "needs two other regions"],
   [["orchard", ...TWO_REGIONS, "--witness", "eu/tie"], "cannot share the region eu"],
   [["orchard", "db-1", "--extra-name", "lb:7401"], "without a port"],
@@ -183,6 +181,24 @@ test("an added machine requires client certificates like the others, and gets a 
   const first = read("certs/db-2.pem");
   await setup("orchard", "db-2");
   expect(read("db-2.sh")).not.toContain(first);
+});
+
+test("several regions get one database with the default policy, which stays off a witness", async () => {
+  const { text } = await setup("orchard", ...TWO_REGIONS, "--witness", "at/tie");
+  expect(text).toMatch(
+    /kvorum init .*\n.*unless the witness stores.*\n +kvorum namespace regions default all /,
+  );
+  const self = { member: "eu-1", source: "test" };
+  const { topology } = await parseConfigText({ source: "", text: read("kvorum.yaml"), baseDir: dir, self });
+  expect(topology.namespaces).toMatchObject([{ name: "default", policy: "siblings", regions: [2, 3] }]);
+});
+
+test("a cluster grows to several regions without a change of policy or a second database", async () => {
+  await setup("orchard", ...machinesIn("eu"));
+  const { code, text } = await setup("orchard", ...machinesIn("us"));
+  expect(code).toBe(0);
+  expect(text).toContain("kvorum region add us");
+  expect(text).not.toMatch(/kvorum namespace|merge/);
 });
 
 test.each(["merge", "strong"])(

@@ -59,7 +59,7 @@ test("an undo writes the newest value after each change of policy, and names nam
 });
 
 test("a second region's backup removes no restorable time while it begins, or after it has stopped", async () => {
-  const site = await startCluster("--regions", "2", "--namespace", "default:siblings", "--members", "1");
+  const site = await startCluster("--regions", "2", "--members", "1");
   const at = (member: number): string => `--server 127.0.0.1:${site.base + member}`;
   await (await site.retryingClient(2)).set("key", "1");
   await site.begin(`${RUN} ${at(1)}`).says("1 keys match the cluster");

@@ -119,7 +119,7 @@ if (IS_NIGHTLY)
 
 if (IS_NIGHTLY)
   test("a process in each region backs up writes that have not been replicated to other regions", async () => {
-    const site = await startCluster("--regions", "2", "--namespace", "default:siblings");
+    const site = await startCluster("--regions", "2");
     const backups = [1, 4].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
     for (const backup of backups) await backup.says(COMPLETE);
     await site.run("dev partition region-2");

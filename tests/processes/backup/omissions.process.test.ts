@@ -66,7 +66,7 @@ test("a repeated restore takes the newest state, and never undoes what a client 
 
 if (IS_NIGHTLY)
   test("a restore has the writes of a region whose backup ends first, and warns if that is long ago", async () => {
-    const site = await startCluster("--regions", "2", "--namespace", "default:siblings", "--members", "1");
+    const site = await startCluster("--regions", "2", "--members", "1");
     const backups = [1, 2].map((member) => site.begin(`${RUN} --server 127.0.0.1:${site.base + member}`));
     for (const backup of backups) await backup.says(COMPLETE);
     await site.run("dev partition region-2");
@@ -90,7 +90,7 @@ if (IS_NIGHTLY)
 
 if (IS_NIGHTLY)
   test("a backup that is given servers of two regions stays with its region during an outage, which status and the console report", async () => {
-    const site = await startCluster("--regions", "2", "--namespace", "default:siblings", "--members", "1");
+    const site = await startCluster("--regions", "2", "--members", "1");
     const run = `${RUN} --server 127.0.0.1:${site.base + 2},127.0.0.1:${site.base + 1}`;
     const backup = site.begin(run);
     await backup.says("is archiving region region-2");

@@ -18,6 +18,8 @@ export interface Deployment {
    * its output.
    */
   readonly runScript: (script: string, region: string, words: readonly string[]) => Promise<string>;
+  /** The numbers of the databases. The default is database 0 alone. */
+  readonly databases?: readonly number[];
   readonly isolated: Fault;
   readonly destroyed: Fault;
 }
@@ -27,7 +29,7 @@ const SCRIPT = join(root, "tests/processes/clients/libraries/outage.mjs");
 /** Declares a test for each region and fault. */
 export function testAnyRegionCanFail(deployment: Deployment): void {
   for (const fault of ["isolated", "destroyed"] as const)
-    test.each(deployment.regions)(`libraries work in both databases while %s is ${fault}`, (region) =>
+    test.each(deployment.regions)(`libraries work in every database while %s is ${fault}`, (region) =>
       expectToSurvive(deployment, region, fault),
     );
 }
@@ -50,7 +52,9 @@ export async function expectToSurvive(
   const used = await run(outage, failed).catch(String);
   await end();
   expect(used.trim()).toBe(
-    [0, 1].flatMap((database) => others.map((region) => `${region}/${database}`)).join(" "),
+    (deployment.databases ?? [0])
+      .flatMap((database) => others.map((region) => `${region}/${database}`))
+      .join(" "),
   );
   await run(`after-${outage}`);
 }

@@ -162,6 +162,7 @@ describe(
 
     testAnyRegionCanFail({
       regions: REGIONS,
+      databases: [0, 1],
       runScript: (script, region, words) =>
         machines.output(
           `NODE_EXTRA_CA_CERTS=kv/certs/ca.pem node ${script} rediss://default:$(cat kv/password)@${serverIn(region)} ${words.join(" ")}`,

@@ -168,7 +168,7 @@ if (IS_NIGHTLY)
 
 if (IS_NIGHTLY)
   test("partitioned regions both accept writes, and a later read returns 300", async () => {
-    const site = await startCluster("--regions", "2", "--namespace", "default:siblings");
+    const site = await startCluster("--regions", "2");
     await site.run("dev partition region-1");
     for (const member of [1, 4])
       expect((await at(site, member, "default/cart", { method: "PUT", body: `at ${member}` })).status).toBe(

@@ -423,7 +423,7 @@ if (IS_NIGHTLY)
     const two = await LocalCluster.start({
       members: 1,
       regions: 2,
-      options: ["--wan-latency-ms", "100", "--namespace", "default:siblings"],
+      options: ["--wan-latency-ms", "100"],
     });
     onTestFinished(() => two.dispose());
     const store = await open({

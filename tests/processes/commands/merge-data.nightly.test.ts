@@ -15,15 +15,7 @@ const LONG = "x".repeat(40_000);
 
 async function start() {
   const namespaces = ["shop:merge", "copy:merge", "piped:merge"].flatMap((each) => ["--namespace", each]);
-  const site = await startCluster(
-    "--regions",
-    "3",
-    "--namespace",
-    "default:siblings",
-    "--members",
-    "1",
-    ...namespaces,
-  );
+  const site = await startCluster("--regions", "3", "--members", "1", ...namespaces);
   const [b, c] = [await site.retryingClient(2, "shop"), await site.retryingClient(3, "shop")];
   const at = (member: number): string => `--server 127.0.0.1:${site.base + member}`;
   // An isolated region without its own backup would make the archive incomplete.

@@ -73,7 +73,6 @@ describe("the chart", needs("helm"), () => {
     ["config.region=us,seeds={a:7401}", "would initialize a new one"],
     ["bootstrap=false,seeds={a}", "seeds"],
     ["domain=*.example.com", "domain"],
-    ["domain=eu", "policy: merge .*\n.*policy: strong"],
     ["policy=siblings", "policy"],
     ["policy=merge,config.namespaces[0].name=locks", "remove locks"],
     ["policy=merge,witness=true", "set join and seeds"],
@@ -171,15 +170,15 @@ describe("the chart", needs("helm"), () => {
     const lists =
       "networkPolicy.clients[0].ipBlock.cidr=10.1.0.0/16,networkPolicy.peers[0].ipBlock.cidr=10.2.0.0/16";
     expect(await allowedSources("")).toEqual([undefined, [own]]);
-    expect(await allowedSources("domain=eu,policy=merge")).toEqual([undefined, undefined]);
-    expect(await allowedSources(`domain=eu,policy=merge,${lists}`)).toEqual([
+    expect(await allowedSources("domain=eu")).toEqual([undefined, undefined]);
+    expect(await allowedSources(`domain=eu,${lists}`)).toEqual([
       [own, peer, client],
       [own, peer],
     ]);
   });
 
   test("requires seeds for an additional region, and includes the cluster and domain in its certificate", async () => {
-    const values = `${OPERATORS},policy=merge,join=kvorum,config.region=us,domain=us.example.com`;
+    const values = `${OPERATORS},join=kvorum,config.region=us,domain=us.example.com`;
     await expect(render("Certificate", values, "kvorum-us")).rejects.toThrow("set seeds");
     expect((await render("Certificate", `${values},seeds={a:7401}`, "kvorum-us")).spec).toMatchObject({
       dnsNames: including("*.us.example.com"),

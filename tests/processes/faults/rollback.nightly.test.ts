@@ -16,7 +16,7 @@ const [HOME, FAR] = [
 test("a region that is rolled back erases no write that it had replicated", async () => {
   const cluster = await LocalCluster.start({
     regions: 2,
-    options: ["--namespace", "shop:merge", "--namespace", "default:siblings"],
+    options: ["--namespace", "shop:merge"],
   });
   onTestFinished(() => cluster.dispose());
   const ask = async (member: number, namespace: string, line: string): Promise<unknown> => {

@@ -201,6 +201,7 @@ test(
     const store = await site.retryingClient(1);
     for (const line of [
       "setup orchard 127.0.0.2",
+      "namespace create locks --policy strong --database 1",
       "namespace create plain --regions region-1",
       "namespace create far --regions region-2",
       "feed unread --create",

@@ -293,6 +293,8 @@ describe("the console", needs("chromium"), () => {
       "3",
       "--members",
       "1",
+      "--namespace",
+      "locks:strong",
       "--dir",
       "regions",
       "--port-base",

@@ -170,7 +170,16 @@ async function isSpaceReclaimed(site: LocalCluster): Promise<boolean> {
 const timeout = (MINUTES + RECLAIM_MINUTES_MAX + 15) * 60_000;
 
 test("a member's resources level off under a steady load", { timeout }, async () => {
-  const site = await startCluster("--secure", "--regions", "3", "--wan-latency-ms", "20");
+  const site = await startCluster(
+    "--secure",
+    "--regions",
+    "3",
+    "--wan-latency-ms",
+    "20",
+    "--namespace",
+    "default:merge",
+  );
+  await site.run("namespace create locks --policy strong --database 1");
   site.begin("backup run --to archive --workers 2");
   const applications = await Promise.all([1, 4, 7].map((member) => applicationAt(site, member)));
   const measured = await site.retryingClient(1);

@@ -30,7 +30,7 @@ so a pod keeps its configuration until the rollout replaces the pod.
 {{- set $release "config" $config | toJson -}}
 {{- end -}}
 
-{{/* The namespace that becomes database 1, as JSON. */}}
+{{/* The namespace that becomes database 1 if `policy` is set, as JSON. */}}
 {{- define "kvorum.secondDatabase" -}}
 {{- $isMerge := eq .Values.policy "merge" -}}
 {{- dict "name" (ternary "locks" "sessions" $isMerge) "policy" (ternary "strong" "merge" $isMerge) "database" 1 | toJson -}}

@@ -9,12 +9,6 @@ hooks after the pods are ready, and the pods do not become ready until this Job 
 {{- if and .Values.witness (not .Values.join) }}
   {{- fail "a witness joins a cluster that has two regions; set join and seeds" }}
 {{- end }}
-{{- if and (or .Values.join .Values.domain) (not .Values.policy) }}
-  {{- fail (print "a cluster with several regions needs one of these policies for database 0; database 1 gets the other\n"
-    "  policy: merge   local speed, even in an isolated region; locks and limits hold only within each region\n"
-    "  policy: strong  one value everywhere, so locks hold across regions; requests take round trips between regions\n"
-    "If this release was first installed without a policy, set bootstrap: false instead.") }}
-{{- end }}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -112,7 +112,7 @@ const region: ScaleBenchmark = async (resources, share, report) => {
     "--dir",
     join(resources.root, "dev"),
   ];
-  const shape = `--regions 2 --namespace default:siblings --members 3 --wan-latency-ms 50 --port-base ${block.base}`;
+  const shape = `--regions 2 --members 3 --wan-latency-ms 50 --port-base ${block.base}`;
   await resources.spawn("dev", process.execPath, dev(shape)).answers(() => haveMetAll(ports));
   for (const id of [4, 5, 6]) {
     const status = await until(`member ${id} answers`, 60, () => askAdmin(block.base + id, "STATUS"));

@@ -21,15 +21,11 @@ export function addDev(program: Command, terminal: Terminal, done: (code: ExitCo
     .description("Run a local development cluster until you press Ctrl-C. Data is preserved between runs.")
     .option(
       "--demo",
-      "generate light traffic on the demo:* keys to populate the console; with several regions, also update a counter and a cart in an active-active namespace named demo",
+      "generate light traffic on the demo:* keys to populate the console; with several regions, also update a counter and a cart in a namespace named demo, whose merge policy enforces conditions only within each region",
     )
     .option("--members <n>", "number of members per region (default: 3)", wholeNumber(1, MEMBERS_MAX))
     .option("--zones <n>", "number of zones (default: 3)", wholeNumber(1, MEMBERS_MAX))
-    .option(
-      "--regions <n>",
-      "number of regions (default: 1); with several, database 0 has the merge policy and database 1 the strong policy",
-      wholeNumber(1, DEFAULT_LIMITS.regionsMax),
-    )
+    .option("--regions <n>", "number of regions (default: 1)", wholeNumber(1, DEFAULT_LIMITS.regionsMax))
     .option("--partitions <n>", "initial number of partitions, a power of two (default: 256)", partitionCount)
     .option("--wan-latency-ms <ms>", "simulated round-trip time between regions", wholeNumber(0, 10_000), 0)
     .option(

@@ -27,10 +27,11 @@ const AFTER_HELP = `
   kvorum setup orchard db-4              add a machine to the cluster
   kvorum setup orchard                   regenerate the installers after a configuration change
 
-  kvorum setup orchard --policy merge eu/eu-1 eu/eu-2 eu/eu-3 us/us-1 us/us-2 us/us-3 --witness tie
+  kvorum setup orchard eu/eu-1 eu/eu-2 eu/eu-3 us/us-1 us/us-2 us/us-3 --witness tie
                                          create two regions and a witness; see docs/guides/deploy-regions.md
 
-With several regions, choose the policy of database 0. Database 1 gets the other one.
+The default policy suits most applications; see docs/concepts/consistency.md. With several regions and one of
+these policies for database 0, database 1 gets the other one:
   merge   ${POLICY_SUMMARIES.merge}
   strong  ${POLICY_SUMMARIES.strong}
 
@@ -48,10 +49,7 @@ export function addSetup(program: Command, terminal: Terminal): void {
     .argument("[machines...]", "host names or IP addresses, each in the form [REGION/]ADDRESS[=ZONE]")
     .option("--dir <dir>", "output directory (default: the cluster name)")
     .addOption(
-      new Option(
-        "--policy <policy>",
-        "policy of database 0: merge or strong with several regions (default with one region: siblings)",
-      ).choices(CONFLICT_POLICIES),
+      new Option("--policy <policy>", "policy of database 0 (default: siblings)").choices(CONFLICT_POLICIES),
     )
     .option(
       "--witness <machine>",

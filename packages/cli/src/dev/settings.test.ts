@@ -11,8 +11,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test, onTestFinished, vi } from "vitest";
 import { DevDirectory, writeAtomically } from "./dev-directory.ts";
-import { memberSpecs, portsOf } from "./member-spec.ts";
-import { keepSettings, PORT_BASE_MAX, resolveSettings, type RequestedDevSettings } from "./settings.ts";
+import { memberSpecs, portsOf, writeConfig } from "./member-spec.ts";
+import {
+  type DevSettings,
+  keepSettings,
+  PORT_BASE_MAX,
+  resolveSettings,
+  type RequestedDevSettings,
+} from "./settings.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-dev-"));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -50,10 +56,19 @@ describe("the settings of a local cluster", () => {
     expect(resolveSettings(dir, requested)).toEqual(settings);
   });
 
-  test("give several regions two databases", () => {
+  test("give several regions no second database, unless an earlier release has created one", () => {
     const dir = directory();
+    const configOf = (settings: DevSettings): string => {
+      const specs = memberSpecs(settings);
+      writeConfig(dir, settings, specs, specs[0] ?? expect.unreachable());
+      return readFileSync(dir.configFile("member-1"), "utf8");
+    };
     const settings = resolveSettings(dir, { ...nothing, regions: 3 });
-    expect([settings.policy, resolveSettings(dir, nothing).policy]).toEqual(["merge", null]);
+    expect(configOf(settings)).not.toContain("policy");
+    keepSettings(dir, { ...settings, policy: "merge" });
+    expect(configOf(resolveSettings(dir, nothing))).toMatch(
+      /default\W+policy: merge.*locks\W+policy: strong/s,
+    );
   });
 
   test("keep the number of partitions, and reject a different one", () => {

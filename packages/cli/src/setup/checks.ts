@@ -1,5 +1,5 @@
 /** Checks the machines and the policy that `kvorum setup` is given, before it writes anything. */
-import { isRegionalPolicy, POLICY_SUMMARIES } from "../dev/databases.ts";
+import { isPairedPolicy } from "../dev/databases.ts";
 import { usage } from "../shell/failure.ts";
 import type { Machine } from "./machines.ts";
 
@@ -39,7 +39,7 @@ export function regionOf({ region }: Machine | KnownMachine): string {
   return region ?? DEFAULT_REGION;
 }
 
-export function countRegions(machines: readonly (Machine | KnownMachine)[]): number {
+function countRegions(machines: readonly (Machine | KnownMachine)[]): number {
   return new Set(machines.map(regionOf)).size;
 }
 
@@ -100,25 +100,15 @@ export function checkZones(added: readonly Machine[], known: readonly KnownMachi
   throw usage(`${bare.address} needs a zone because other machines have one`, `use ${word}=ZONE`);
 }
 
-/** Throws if the policy cannot follow the `current` one, or makes database 0 depend on one region. */
+/** Throws if the policy cannot follow the `current` one. */
 export function checkPolicy(
   { policy, dir }: { readonly policy: string | null; readonly dir: string },
   current: string | undefined,
-  becomesRegional: boolean,
 ): void {
-  const canChange = !isRegionalPolicy(current) && isRegionalPolicy(policy);
+  const canChange = !isPairedPolicy(current) && isPairedPolicy(policy);
   if (current !== undefined && policy !== null && policy !== current && !canChange)
     throw usage(
       `the default namespace has the policy ${current}, which cannot be changed to ${policy}; nothing was changed`,
       `run kvorum namespace create NAME --policy ${policy}; or, if nothing is installed yet, delete ${dir} and start over`,
-    );
-  if (becomesRegional && !isRegionalPolicy(policy ?? current))
-    throw usage(
-      [
-        "a cluster with several regions needs one of these policies for database 0; nothing was written",
-        `  --policy merge   ${POLICY_SUMMARIES.merge}`,
-        `  --policy strong  ${POLICY_SUMMARIES.strong}`,
-      ].join("\n"),
-      "repeat the command with one of these options; database 1 gets the other policy",
     );
 }

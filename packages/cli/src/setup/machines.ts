@@ -2,7 +2,7 @@
 import { isIP, isIPv6 } from "node:net";
 import type { ConflictPolicy } from "@kvorum/core/terms";
 import { parseAddress } from "@kvorum/server";
-import { isRegionalPolicy, SECOND_DATABASE } from "../dev/databases.ts";
+import { isPairedPolicy, SECOND_DATABASE } from "../dev/databases.ts";
 import { usage } from "../shell/failure.ts";
 
 export interface Machine {
@@ -84,7 +84,7 @@ export function configText(
     isWitness ? "    witness: true" : PROCESSES_LINE,
   ]);
   const hasRegions = new Set(machines.map(({ region }) => region)).size > 1;
-  const second = hasRegions && isRegionalPolicy(policy) ? [SECOND_DATABASE[policy]] : [];
+  const second = hasRegions && isPairedPolicy(policy) ? [SECOND_DATABASE[policy]] : [];
   const lines = [
     `cluster: ${quoted(cluster)}`,
     ...(join.length === 0 ? [] : [joinLine(join)]),

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { RELEASE } from "@kvorum/server";
 import { shellWord } from "@kvorum/server/shell-word";
-import { databaseLines, isRegionalPolicy, SECOND_DATABASE } from "../dev/databases.ts";
+import { databaseLines, isPairedPolicy, SECOND_DATABASE } from "../dev/databases.ts";
 import type { ClusterFilesOptions, SetUpCluster, SetUpMember } from "./cluster-files.ts";
 
 /** Returns lines of text, in which the commands are indented. */
@@ -29,7 +29,14 @@ export function nextSteps(options: ClusterFilesOptions, result: SetUpCluster): s
       : [
           "The cluster did not answer, so these steps ignore recently removed machines and changed namespaces.",
         ]),
-    ...(policy.length === 0 ? [] : ["To prepare the databases for several regions:", ...policy]),
+    ...(policy.length === 0 || !isPairedPolicy(options.policy)
+      ? []
+      : [
+          "With several regions, the databases will be:",
+          ...databaseLines(options.policy),
+          "To prepare them:",
+          ...policy,
+        ]),
     ...(added.length === 0
       ? ["No machines were added. To update the files on the existing machines:", ...old]
       : [
@@ -62,19 +69,25 @@ function firstSteps(
   const regions = regionsOf(members);
   return [
     `Created the files for the new cluster ${cluster} in ${dir}. Keep this directory safe: it contains secrets.`,
-    ...(regions.length > 1 && isRegionalPolicy(policy) ? databaseLines(policy) : []),
+    ...(regions.length > 1 && isPairedPolicy(policy) ? databaseLines(policy) : []),
     ...(members.length < 3
       ? ["With fewer than three machines, the cluster becomes unavailable when one of them fails."]
       : []),
     ...(regions.length === 2
       ? [
-          "With only two regions, the strong database depends on one of them. Add a tiebreaker with --witness MACHINE.",
+          "With only two regions, locks and cluster changes depend on one of them. Add a tiebreaker with --witness MACHINE.",
         ]
       : []),
     `To install ${namesOf(members)} and initialize the cluster:`,
     ...members.map(copy),
     ...members.map(install),
     "  kvorum init",
+    ...(members.some(({ isWitness }) => isWitness) && !isPairedPolicy(policy)
+      ? [
+          "Conditional writes, such as INCR and SET NX, depend on one region unless the witness stores database 0 too. If it has room for three copies of the data:",
+          "  kvorum namespace regions default all",
+        ]
+      : []),
     "To start the backup on a machine that has the package:",
     `  kvorum user set backup --role backup --new-password-file ${shellWord(join(dir, "backup", "password"))}`,
     `  ssh root@${members.find(({ isWitness }) => isWitness)?.address ?? "MACHINE"} sh < ${shellWord(join(dir, "backup", "install.sh"))}`,
@@ -85,11 +98,10 @@ function firstSteps(
 
 /** The namespaces as they will be after `policySteps`. */
 function plannedNamespaces(
-  { policy }: ClusterFilesOptions,
+  { policy: first }: ClusterFilesOptions,
   { namespaces }: SetUpCluster,
 ): SetUpCluster["namespaces"] {
-  const first = policy ?? namespaces.find(({ name }) => name === "default")?.policy;
-  if (!isRegionalPolicy(first)) return namespaces;
+  if (!isPairedPolicy(first)) return namespaces;
   const second = SECOND_DATABASE[first];
   const changed = namespaces.map((each) => (each.name === "default" ? { ...each, policy: first } : each));
   const isTaken = namespaces.some(
@@ -120,12 +132,12 @@ function regionSteps(options: ClusterFilesOptions, result: SetUpCluster, added: 
   const { members } = result;
   const full = regionsOf(members.filter(({ isWitness }) => !isWitness));
   const old = full.filter((name) => !added.includes(name));
-  const hasWitness = members.some(({ isWitness, isNew }) => isWitness && !isNew);
+  const witnesses = regionsOf(members.filter(({ isWitness, isNew }) => isWitness && !isNew));
   const local = plannedNamespaces(options, result).filter(({ policy }) => policy !== "strong");
   // Other namespaces may have been restricted for data residency, so only the operator may widen them.
   const widened = local.filter(
     ({ name, regions }) =>
-      hasWitness &&
+      witnesses.length > 0 &&
       /^(default|sessions|db\d+)$/.test(name) &&
       old.every((each) => regions?.includes(each) === true),
   );
@@ -141,9 +153,10 @@ function regionSteps(options: ClusterFilesOptions, result: SetUpCluster, added: 
       .filter((name) => full.includes(name))
       .flatMap((name, at, names) => [
         ...addition(name),
-        ...widened.map(
-          (each) => `  kvorum namespace regions ${each.name} ${[...old, ...names.slice(0, at + 1)].join()}`,
-        ),
+        ...widened.map((each) => {
+          const voting = witnesses.filter((witness) => each.regions?.includes(witness) === true);
+          return `  kvorum namespace regions ${each.name} ${[...old, ...names.slice(0, at + 1), ...voting].join()}`;
+        }),
       ]),
     ...added.filter((name) => !full.includes(name)).flatMap(addition),
   ];

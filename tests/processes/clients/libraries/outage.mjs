@@ -90,7 +90,7 @@ for (const { database, policy } of await report(seed, "NAMESPACES"))
     if (failed === undefined) same(await tryLock(client, `${outage}:${region}`), true);
     else {
       await useLibraries(client, url, `${outage}:${region}`);
-      for (const holder of policy === "strong" ? regions : [region])
+      for (const holder of policy === "merge" ? [region] : regions)
         same(await tryLock(client, `${outage}:${holder}`), false);
     }
     used.push(`${region}/${database ?? 0}`);
