@@ -187,21 +187,32 @@ test.each([
       );
     await load.makesProgress();
     const backup = await cluster.backUp(older);
-    for (const build of [newer, older]) {
-      for (const id of cluster.ids) {
+    const switchTo = async (build: Build, ids: readonly number[]): Promise<void> => {
+      for (const id of ids) {
         await (build === newer ? cluster.restart(build, id) : cluster.rollBack(build, id));
         versions[id - 1] = build.version;
         expect(await cluster.versions()).toEqual(versions);
         await load.makesProgress();
       }
-      if (build === older) continue;
-      await backup.stop();
-      await (await cluster.backUp(newer)).stop();
-      await cluster.run(newer, "backup", "verify", "--from", "archive");
-      await eventually(() => cluster.run(newer, "verify"));
+    };
+    // Several regions get global keys once the last member is upgraded, so they can go back only before that.
+    const hasRegions = regions === THREE_REGIONS;
+    if (hasRegions) for (const build of [newer, older]) await switchTo(build, [1, 4]);
+    await switchTo(newer, cluster.ids);
+    await backup.stop();
+    await (await cluster.backUp(newer)).stop();
+    await cluster.run(newer, "backup", "verify", "--from", "archive");
+    if (hasRegions) {
+      await eventually(async () =>
+        assert.match(await cluster.run(newer, "namespace", "list"), /default .*\(pinned\)/),
+      );
+      await cluster.run(newer, "namespace", "deciders", "default", "auto");
+      await load.makesProgress();
     }
+    await eventually(() => cluster.run(newer, "verify"));
+    if (!hasRegions) await switchTo(older, cluster.ids);
     await expectNoViolations(load);
-    await eventually(() => cluster.run(older, "verify"));
+    if (!hasRegions) await eventually(() => cluster.run(older, "verify"));
   },
 );
 
