@@ -65,7 +65,7 @@ test("the writer of a plain write is the coordinator in its receipt, and a condi
   }
   cluster.ask(3, "INCR k");
   expect(writersAt(cluster, 1)).toEqual(["Paxos"]);
-  cluster.ask(2, "DEL k");
+  cluster.ask(2, "KV.DEL k");
   expect(writersAt(cluster, 1)).toEqual(["member-2"]);
 });
 

@@ -200,6 +200,7 @@ function plainKeysStayPlain(c: Regions): void {
   for (const key of "abcdefgh") c.expect(US, `SET ${key} 3`, "OK");
   c.expect(US, "MULTI ; DEL a ; SET a 4 ; EXPIRE b 900 ; EXPIRE none 900 ; DEL c ; EXEC", [1, "OK", 1, 0, 1]);
   c.expect(US, "EXPIRE d 0", 1);
+  c.expect(US, "FLUSHDB ; DBSIZE", 0);
 }
 
 function refusedAsWhole(c: Regions): void {
@@ -210,7 +211,7 @@ function refusedAsWhole(c: Regions): void {
   c.isolate(US);
   for (const write of [mset("5"), `DEL ${keys.join(" ")}`, "MULTI ; SET k0 5 ; EXPIRE k149 1 ; EXEC"])
     c.expect(US, write, /^-QUORUM one of the keys is global.*nothing was written/);
-  c.expect(US, "FLUSHDB", /^-QUORUM some keys may be global.*no keys were deleted/);
+  c.expect(US, "FLUSHDB", /^-QUORUM one of the keys is global.*no keys were deleted/);
   c.expect(
     US,
     `MGET ${keys.join(" ")}`,
@@ -298,7 +299,7 @@ describe.each<VirtualClusterOptions>([
     },
     {
       bug: "a command on several keys stops at a global one",
-      patches: [patch("coordinator/write/batch-refusal.ts", "if (isGlobal) ", "if (false) ")],
+      patches: [patch("coordinator/read/global-key-refusal.ts", "if (isGlobal) ", "if (false) ")],
       run: on(refusedAsWhole),
       problem: /MGET/,
     },

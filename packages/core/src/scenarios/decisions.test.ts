@@ -54,7 +54,7 @@ test("another region takes over with all acknowledged writes", () => {
   const refused = cluster.wait(propose(cluster, 1, "count", { change: "put", value: "0" }));
   expect(refused).toMatchObject({
     code: "QUORUM",
-    text: "conditional writes in this namespace are failing because their deciding region, region-2, cannot be reached; nothing was written; namespaces with the 'merge' policy do not depend on a deciding region",
+    text: "conditional writes in this namespace are failing because their deciding region, region-2, cannot be reached; nothing was written",
   });
   cluster.heal(3_000);
 
@@ -76,7 +76,7 @@ test("a takeover from an unreachable region does not complete until that region 
   const refused = cluster.wait(propose(cluster, 2, "count", { change: "put", value: "0" }));
   expect(refused).toMatchObject({
     code: "QUORUM",
-    text: "region region-1 is taking over conditional writes; nothing was written; retry",
+    text: "too few regions are reachable: conditional writes in this namespace need region region-1, and also region region-2 until the current takeover is complete; nothing was written",
   });
   expect(count(cluster, 5)).toBe("OK 2");
   cluster.heal(5_000);
@@ -130,14 +130,15 @@ test("a takeover whose source is isolated is reported as stuck, and can be cance
 
 test("an invalid takeover is rejected", () => {
   const cluster = twoRegions();
+  const before = decisionAt(cluster, 1);
   expect(decides(cluster, 1, "asia")).toBe(
     "INVALID there is no such region; the cluster has region-1, region-2",
   );
   expect(decides(cluster, 1, "region-1")).toBe("OK ");
-  expect(cluster.at(1).member?.topology.epoch).toBe(1);
+  expect(decisionAt(cluster, 1)).toEqual(before);
 });
 
-test("a conditional write that is queued when another region takes over is not decided by the old one", () => {
+test("a conditional write that is queued when another region takes over is decided by the new one", () => {
   const cluster = twoRegions();
   const key = keyAt(cluster, 1);
   const release = holdPrepares(cluster, 2, 3);
@@ -145,23 +146,23 @@ test("a conditional write that is queued when another region takes over is not d
   expect(decides(cluster, 1, "region-2")).toBe("OK ");
   release();
   cluster.run(1_000);
-  expect(queued?.result?.code).toBe("QUORUM");
+  expect(queued?.result?.code).toBe("OK");
+  cutRegions(cluster);
+  expect(cluster.values(4, key, 2)).toEqual(["b"]);
 });
 
-test.each([
-  { w: 3, code: "OK" },
-  { w: QUORUM, code: "UNKNOWN" },
-])(
-  "a delete with W $w of another region's conditional write returns $code if that region is lost",
-  ({ w, code }) => {
+test.each([3, QUORUM])(
+  "a delete with W %i of a global key does not go on without its deciding region",
+  (w) => {
     const cluster = twoRegions();
     expect(count(cluster, 4)).toBe("OK 1");
     for (const id of [1, 2, 3]) cluster.at(id).isAsleep = true;
     const removal = cluster.put(4, "count", "", { kind: "delete", w });
     cluster.pump();
-    expect(removal.result?.code).toBe(w === QUORUM ? undefined : "OK");
+    expect(removal.result).toBeNull();
     cutRegions(cluster);
-    expect(removal.result?.code).toBe(code);
+    expect(removal.result?.code).toBe("UNKNOWN");
+    expect(cluster.values(4, "count", 3)).toEqual(["1"]);
   },
 );
 
@@ -185,5 +186,5 @@ test("while the oldest of three regions is isolated, another decides a new names
   expect(cluster.wait(propose(cluster, 7, "k", { namespace: 2, change: "put", value: "0" })).code).toBe("OK");
   expect(cluster.change(4, { kind: "pause", isPaused: true })).toBe("OK ");
   expect(cluster.change(1, { kind: "pause", isPaused: false })).toMatch(/^QUORUM .* need 2 of the regions/);
-  expect(decides(cluster, 1, "region-1")).toMatch(/^QUORUM/);
+  expect(cluster.change(1, { kind: "decide", namespace: 1, regions: null })).toMatch(/^QUORUM/);
 });

@@ -188,9 +188,9 @@ describe("members 1 to 3 are the deciding region, and 4 to 6 are another", () =>
     expectRefused(trial, { at: 3, away: [4, 5, 6] }, STRONG);
   });
 
-  test("a takeover of another namespace suspends Paxos until the new region has the write", () => {
+  test("a takeover of a namespace with plain writes needs the old region until the new one has the write", () => {
     const trial = writtenBy1And2("siblings").change(takeover).copyFrom(3);
-    for (const at of [3, 4]) expectRefused(trial, { at }, BY_PAXOS);
+    expectRefused(trial, { at: 4, away: [1, 2] }, BY_PAXOS);
     expectFound(trial.copyFrom(2, 3), { at: 4, away: [1, 2, 3] }, [...BY_PAXOS, ...LOCAL]);
   });
 

@@ -9,8 +9,9 @@ const remove = (cluster: TestCluster, at: number, region: string) =>
 
 test("a region leaves without losing any write that it has acknowledged", () => {
   const cluster = new TestCluster(6, {}, "siblings", 2);
+  expect(cluster.change(1, { kind: "decide", namespace: 1, regions: ["region-1"] })).toBe("OK ");
   expect(remove(cluster, 4, "region-1")).toBe(
-    "INVALID region-1 is the deciding region for conditional writes to default; first run: kvorum namespace deciders default region-2",
+    "INVALID region-1 is the deciding region for conditional writes to default; first run: kvorum namespace deciders default auto",
   );
   expect(increment(cluster, 1, "count")).toBe("OK 1");
   expect(cluster.change(1, { kind: "decide", namespace: 1, regions: ["region-2"] })).toBe("OK ");

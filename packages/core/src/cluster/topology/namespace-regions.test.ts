@@ -51,13 +51,13 @@ test("the topology text lists a namespace's regions only if they are restricted"
   const topology = having(formed(), "carts", ["us", "eu"]);
   const text = topologyText(topology);
   expect(text).toContain(
-    "\nnamespace 1 default siblings 3 1:0:0\nnamespace 2 carts siblings 3 2:0:0 regions=2,3\n",
+    "\nnamespace 1 default siblings 3 1:0:0\nnamespace 2 carts siblings 3 2:0:0 hasGlobalKeys=true regions=2,3\n",
   );
   const heard = relationOf(formed(), text);
   expect(heard.kind === "newer" && topologyText(heard.topology)).toBe(text);
-  expect(
-    describeDifference(text, text.replace("2:0:0 regions=2,3", "2:0:0 regions=3"), ["on m1", "on m2"]),
-  ).toEqual(["namespace carts: regions is 2,3 on m1 but 3 on m2"]);
+  expect(describeDifference(text, text.replace(" regions=2,3", " regions=3"), ["on m1", "on m2"])).toEqual([
+    "namespace carts: regions is 2,3 on m1 but 3 on m2",
+  ]);
 });
 
 test("a region can leave only if a single other region stores all its namespaces", () => {
@@ -114,7 +114,9 @@ test("regions are added to a namespace one at a time", () => {
   expect(place(topology, "asia")).toBe("no change");
   const next = changed(topology, { kind: "place", namespace: 2, regions: ["us", "asia"] });
   const text = topologyText(next);
-  expect(text).toContain("\nnamespace 2 carts siblings 3 1:0:0 regions=1,3 change=syncing:3:1:4:\n");
+  expect(text).toContain(
+    "\nnamespace 2 carts siblings 3 1:0:0 hasGlobalKeys=true regions=1,3 change=syncing:3:1:4:\n",
+  );
   const heard = relationOf(topology, text);
   expect(heard.kind === "newer" && topologyText(heard.topology)).toBe(text);
   expect(place(next, "asia", "us")).toBe("no change");

@@ -21,7 +21,8 @@ import {
   failedOutcome,
   isFromClient,
 } from "./conditional-job.ts";
-import { takeoverText, unreachableText } from "./deciding-regions.ts";
+import { unreachableText } from "../operation/deciders-refusal.ts";
+import { takeoverText } from "./deciding-regions.ts";
 import { FastSerialRead } from "./fast-serial-read.ts";
 import type { PendingConditionals } from "./pipeline-order.ts";
 import { hasContext, tokenOf } from "./conditional-change.ts";

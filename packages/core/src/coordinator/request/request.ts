@@ -11,7 +11,6 @@ import type { ValueType } from "../../model/value-type.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { Dot, Version } from "../../algorithms/version/dot.ts";
 import type { FallbackUse } from "../../wire/messages.ts";
-import type { Refusal } from "../operation/request-checks.ts";
 
 export interface GetRequest {
   readonly namespace: NamespaceId;
@@ -107,7 +106,9 @@ export interface PutRequest {
 export interface WriteBatch {
   readonly keys: readonly Bytes[];
   /** Null until the first write arrives. */
-  timestamp: { whenIssued(then: (clock: number, refusal: Refusal | null) => void): void } | null;
+  timestamp: {
+    whenIssued(then: (clock: number, refusal: Pick<PutResult, "code" | "text"> | null) => void): void;
+  } | null;
   /** Whether any write of the batch has been sent with its timestamp. Initially false. */
   hasWritten: boolean;
   /**

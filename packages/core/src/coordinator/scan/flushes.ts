@@ -18,9 +18,10 @@ import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { msOfHlc } from "../../algorithms/version/hlc.ts";
 import { bool, decode, encode, fields, list, u16, u64 } from "../../wire/codec.ts";
 import { metadataKey, recordKey } from "../../storage/keyspace.ts";
-import { decidersRefusal } from "../cas/deciding-regions.ts";
+import { decidersRefusal } from "../operation/deciders-refusal.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { quorumRefusal } from "../operation/quorum-refusal.ts";
+import { refusalOfKeys } from "../read/global-key-refusal.ts";
 import type {
   FlushEnded,
   FlushRequest,
@@ -143,10 +144,17 @@ export class Flushes {
 
   /** Runs one flush. Returns or throws only when all of its deletes have been answered. */
   *#run(flush: Flush): Task {
+    const { clock, timers, limits } = this.#deps;
     const { namespace } = flush.request;
-    const startedMs = this.#deps.clock.readingMs();
-    flush.activeMs = this.#deps.timers.nowMs();
+    const startedMs = clock.readingMs();
+    flush.activeMs = timers.nowMs();
     yield* this.#remember({ namespace, startedMs, isFinished: false });
+    if (this.#lacksDeciders(namespace))
+      for (let page = yield* this.#scan(flush, 0); ; page = yield* this.#scan(flush, page.cursor)) {
+        const deadlineMs = timers.nowMs() + limits.requestTimeoutMs;
+        throwUnlessOk((yield* refusalOfKeys(this.#deps, namespace, page.keys, deadlineMs)) ?? OK);
+        if (page.cursor === 0) break;
+      }
     let cursor = 0;
     do {
       const page = yield* this.#scan(flush, cursor);
@@ -155,6 +163,23 @@ export class Flushes {
       cursor = page.cursor;
     } while (cursor !== 0);
     yield* this.#remember({ namespace, startedMs, isFinished: true });
+  }
+
+  /**
+   * Whether the delete of a global key would fail, so that a flush must first make sure that there is none.
+   */
+  #lacksDeciders(namespace: NamespaceId): boolean {
+    const { placement, topology } = this.#deps;
+    const { length } = topology.preferenceLists;
+    const isRefused = (partition: number): boolean =>
+      decidersRefusal(
+        this.#deps,
+        recordKey(slotsOfPartition(partition, length).first, namespace, EMPTY_BYTES),
+      ) !== null;
+    return (
+      placement.hasGlobalKeys(namespace) &&
+      topology.preferenceLists.some((_, partition) => isRefused(partition))
+    );
   }
 
   /** Throws unless the client can be assumed to be waiting. Called before each request. */
@@ -215,8 +240,6 @@ export class Flushes {
         return { code: "QUORUM", text };
       }
       const key = recordKey(slot, namespace, EMPTY_BYTES);
-      const undecided = placement.hasGlobalKeys(namespace) ? decidersRefusal(deps, key) : null;
-      if (undecided !== null) return { ...undecided, text: `some keys may be global, and ${undecided.text}` };
       if (!exceedsMajority(deps, key, w)) continue;
       const refusal = quorumRefusal(deps, key, w, isSloppy ? placement.fallbacksOf(slot) : []);
       if (refusal !== null) return refusal;

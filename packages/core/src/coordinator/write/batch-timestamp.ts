@@ -9,7 +9,7 @@ import { slotOf } from "../../algorithms/ring/slot.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import type { Refusal, RequestChecks } from "../operation/request-checks.ts";
-import { refusalOfBatch } from "./batch-refusal.ts";
+import { refusalOfKeys } from "../read/global-key-refusal.ts";
 import type { CheckedWrite } from "./checked-write.ts";
 import { ClockRound } from "./clock-round.ts";
 import { WriteProgress } from "./write-phases.ts";
@@ -34,7 +34,7 @@ export class BatchTimestamp extends CoordinatorOperation implements TimestampWai
     super(deps);
     this.register();
     deps.timers.at(this, first.deadlineMs);
-    runTask(refusalOfBatch(deps, checks, first, keys), (refusal) => {
+    runTask(refusalOfKeys(deps, first.request.namespace, keys, first.deadlineMs), (refusal) => {
       if (this.#clock !== null) return;
       if (refusal === null || refusal instanceof TaskError) return this.#startRounds(checks, first, keys);
       this.#refusal = refusal;

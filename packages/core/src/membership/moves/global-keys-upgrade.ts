@@ -11,7 +11,7 @@ import type { PeerLinks } from "../../cluster/peers/links.ts";
 import { upgradedNamespaces } from "../../cluster/topology/global-keys.ts";
 import { followedBy } from "../../cluster/topology/succession.ts";
 import type { Planner } from "./planner.ts";
-import { membersWithout } from "./proposal.ts";
+import { membersWithout } from "../../cluster/peers/older-members.ts";
 import { StepProposer, type TopologyChanges } from "./topology-changes.ts";
 
 interface GlobalKeysUpgradeDeps {

@@ -4,9 +4,10 @@ import { Timer } from "../../base/timer-wheel.ts";
 import { utf8Encode } from "../../base/utf8.ts";
 import type { CallResult, Calls } from "../../replication/calls/calls.ts";
 import type { Timers } from "../../control/timers.ts";
-import { type MemberId, isActive } from "../../model/member.ts";
+import type { MemberId } from "../../model/member.ts";
 import type { Epoch, Topology } from "../../model/topology.ts";
 import type { PeerLinks } from "../../cluster/peers/links.ts";
+import { membersWithout } from "../../cluster/peers/older-members.ts";
 import { RESTARTED_IN_ISOLATION } from "../../cluster/peers/rollback-check.ts";
 import type { Random } from "../../ports/random.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
@@ -183,17 +184,6 @@ export class TopologyProposal extends Timer {
     this.#deps.timers.cancel(this);
     this.#ended(code, text);
   }
-}
-
-/** The names of the other members of `topology` that are not connected, or do not support `protocol`. */
-export function membersWithout(
-  protocol: number,
-  { members }: Topology,
-  { self, links }: Pick<ProposalDeps, "self" | "links">,
-): string[] {
-  return members
-    .filter((member) => member.id !== self && isActive(member) && links.protocolOf(member.id) < protocol)
-    .map(({ name }) => name);
 }
 
 export function noQuorumText(topology: Topology): string {

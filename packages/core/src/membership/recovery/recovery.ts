@@ -40,8 +40,7 @@ import type { VoteRecovery } from "../voting/vote-recovery.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { isAsConfigured } from "../../cluster/topology/global-keys.ts";
 import type { LiveTopology } from "../../cluster/topology/live-topology.ts";
-import { membersWithout } from "../moves/proposal.ts";
-import type { TopologyChanges } from "../moves/topology-changes.ts";
+import { membersWithout } from "../../cluster/peers/older-members.ts";
 import { clusterIdOf, classifyEmptyDirectory, servingTopology } from "./bootstrap.ts";
 import { RecoveryGoal } from "./recovery-goal.ts";
 import type { RegionFence } from "./region-fence.ts";
@@ -50,7 +49,8 @@ import { type RestoreCheck, heldText } from "./restore-check.ts";
 export interface RecoveryDeps {
   readonly self: MemberId;
   readonly topology: LiveTopology;
-  readonly changes: Pick<TopologyChanges, "receive">;
+  /** Saves and adopts the topology with this text. */
+  readonly changes: { receive(text: string): unknown };
   readonly events: Events;
   readonly limits: Limits;
   readonly timers: Timers;
