@@ -64,7 +64,7 @@ function untilReply(region: string, command: string, reply: string): Promise<voi
 
 /** Tries to take a lock in the name of `region`, and resolves to its holder. */
 function contend(region: string, lock: string): Promise<string> {
-  return soon(async () => (await redis(region, `-n 1 set ${lock} ${region} nx get`)) || region);
+  return soon(async () => (await redis(region, `set ${lock} ${region} nx get`)) || region);
 }
 
 /** Increments a counter once for `region`, even if a timeout makes it repeat the request. */
@@ -114,7 +114,7 @@ function countCommands(script: string): number {
 async function followSetup(words: string): Promise<void> {
   const steps =
     (await machines.output(`kvorum setup orchard ${words}`)).match(/^ {2}(kvorum|scp|ssh) .*/gm) ?? [];
-  for (const step of steps) await machines.output(step.replace(/# .*then add /, ""));
+  for (const step of steps) await machines.output(step);
 }
 
 /**
@@ -141,13 +141,7 @@ async function expectToOutlast(unreachable: string, other: string): Promise<void
 }
 
 async function expectRefusals(region: string): Promise<void> {
-  for (const command of [
-    "-n 1 set alone yes nx",
-    "-n 1 get lock:report",
-    "-n 1 scan 0",
-    "-n 1 dbsize",
-    "acl setuser alone on",
-  ])
+  for (const command of ["set alone yes nx", "incr lonely", "acl setuser alone on"])
     await expect(redis(region, command)).rejects.toThrow(/QUORUM|TIMEOUT|UNKNOWN/);
 }
 
@@ -163,7 +157,7 @@ describe("three regions", NEEDS, () => {
   useRegions(["eu", "us", "asia", "au"]);
 
   test("serve sessions and locks with TLS, across a delay", async () => {
-    await machines.output(block("--policy merge"));
+    await machines.output(block("asia/asia-1"));
     await soon(() => follow(block("session:ann")));
     await untilHealthy();
     await untilReply("eu", "get session:ann", "hello");
@@ -180,12 +174,13 @@ describe("three regions", NEEDS, () => {
     await soon(() => follow(block("acl setuser")));
     expect(await contend("eu", "lock:report")).toBe("ann");
     await expectRefusals("asia");
-    for (const region of ["eu", "us", "asia"]) await count(region);
+    for (const region of ["eu", "us"]) await count(region);
     await untilReply("eu", "hget visits sum", "2");
-    await untilReply("asia", "hget visits sum", "1");
+    await untilReply("asia", "get session:ann", "hello");
     await expect(follow("kvorum status")).rejects.toThrow("asia");
 
     machines.lab.uplink("asia", "up");
+    await count("asia");
     for (const region of ["eu", "us", "asia"]) await expectAllData(region);
     await untilHealthy();
   });
@@ -234,10 +229,10 @@ describe("two regions and a witness", NEEDS, () => {
     await soon(async () => expect(await follow("kvorum status")).not.toContain("warning"));
   });
 
-  test("the witness stores locks, and no sessions", async () => {
+  test("the witness stores database 0", async () => {
     await untilReply("eu", "get session:ann", "hello");
     const search = 'grep -rahoE "lock:report|session:ann" /var/lib/kvorum | sort -u';
-    await soon(async () => expect(await follow(`ssh root@tie '${search}'`)).toBe("lock:report"));
+    await soon(async () => expect(await follow(`ssh root@tie '${search}'`)).toBe("lock:report\nsession:ann"));
   });
 
   test("commands need no options on a member's machine", async () => {
@@ -275,7 +270,6 @@ describe("two regions and a witness", NEEDS, () => {
     ]);
     expect(await follow("cat orchard/certs/eu-1.pem")).toBe(revoked);
     await followSetup("au/au-1 au/au-2 au/au-3");
-    await machines.output(block("default us,au"));
     expect(await follow("ssh root@tie sh < orchard/backup/install.sh")).toMatch(
       /stopped the backup of eu[^]*started the backup of us au/,
     );
@@ -289,8 +283,7 @@ describe("two regions and a witness", NEEDS, () => {
     await soon(() => inAu("region lost us --yes"));
     await soon(async () => expect(await inAu("region list")).toMatch(/witness \(witness\) +3 +voting/));
     await destroy("witness");
-    await untilReply("au", "-n 1 set lock:other mine", "OK");
-    await untilReply("au", "-n 1 get lock:other", "mine");
+    expect(await contend("au", "lock:other")).toBe("au");
     await inAu("namespace create carts --policy strong --regions au");
   });
 });
@@ -301,22 +294,25 @@ describe("a cluster that began in one region", NEEDS, () => {
   test("gets a second region and a witness by the printed steps", async () => {
     // After losing its disk, each of these machines waits for the second process of the other.
     await follow("for machine in eu-1 eu-2; do ssh root@$machine 'echo 4 >/etc/cores'; done");
-    await machines.output(block("--policy merge").replaceAll(/ (--policy merge|(asia|us)[\w/-]+)/g, ""));
+    await machines.output(block("asia/asia-1").replaceAll(/ (asia|us)[\w/-]+/g, ""));
     await untilReply("eu", "set greeting hello", "OK");
     await soon(async () => expect(await follow("kvorum status")).toContain("all 5 members are serving"));
     await follow("kvorum moves --wait");
-    await followSetup("--policy merge us/us-1 us/us-2 us/us-3 --witness tie");
-    await machines.output(block("namespace set default"));
+    await followSetup("us/us-1 us/us-2 us/us-3 --witness tie");
+    const [, command = ""] =
+      /^ +(kvorum namespace regions default .*)$/m.exec(await soon(() => follow("kvorum status"))) ?? [];
+    expect(await follow(command)).toContain("default is in eu and us and witness");
     await untilReply("us", "get greeting", "hello");
   });
 
-  test("lets the user of the connect guide take a lock in database 1, with its old password", async () => {
+  test("lets the user of the connect guide take a lock in the new region", async () => {
     await machines.output(blockWith(folder, ["guides/connect.md"], "user set shop"));
     const password = await follow("cat shop.password");
-    const lock = `--user shop --pass ${password} --no-auth-warning -n 1 set lock:shop ann`;
-    await soon(async () => expect(await redis("eu", lock).catch(String)).toContain("NOPERM"));
-    await machines.output(block("user set shop"));
-    await untilReply("us", lock, "OK");
+    await untilReply(
+      "us",
+      `--user shop --pass ${password} --no-auth-warning set lock:shop ann nx get`,
+      "ann",
+    );
   });
 
   test("survives the loss of its first region, which then recovers", async () => {
@@ -342,7 +338,7 @@ describe("two regions that are 300 ms apart", NEEDS, () => {
   useRegions(["eu", "us", "au"], 300);
 
   test("are reached by each other, the command and the client, and listen on IPv6 too", async () => {
-    await machines.output(block("--policy merge").replaceAll(/ asia[\w/-]+/g, ""));
+    await machines.output(block("asia/asia-1").replaceAll(/ asia[\w/-]+/g, ""));
     await untilReply("eu", "set greeting hello", "OK");
     await untilReply("us", "get greeting", "hello");
     expect(await follow("redis -h ::1 ping", "us-1")).toBe("PONG");

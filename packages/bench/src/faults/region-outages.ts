@@ -19,11 +19,11 @@ const NAMESPACES = [
   { name: "merged", policy: "merge", n: 3 },
   { name: "shared", policy: "strong", n: 3 },
 ] as const;
-const MAJORITY = { head: "majority", namespace: 3, isPlain: false };
+const MAJORITY = { head: "`strong`", namespace: 3, isPlain: false };
 const KINDS = [
   { head: "plain", namespace: 1, isPlain: true },
   { head: "`merge`", namespace: 2, isPlain: false },
-  { head: "one region", namespace: 1, isPlain: false },
+  { head: "`siblings`", namespace: 1, isPlain: false },
   MAJORITY,
 ];
 
