@@ -50,6 +50,7 @@ export class HistoryBuilder implements History {
   readonly clockBoundMs = 13_000;
   clocksApartMs = 0;
   purgesAfterUs = Infinity;
+  hasGlobalKeys = false;
 
   put(invokedUs: number, endedUs: number, choices: Choices = {}): OperationId {
     return this.#add({ ...base, ...choices, kind: "put", invokedUs, endedUs, ending: "ok" });

@@ -7,7 +7,7 @@
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
-import { type RetainedWrites, NOT_KEPT } from "./retained-writes.ts";
+import { type RetainedWrites, NOT_KEPT, accountedWithBeaten } from "./retained-writes.ts";
 import { Supersession } from "./supersession.ts";
 
 export function checkMonotonicReads(history: History, kept: RetainedWrites = NOT_KEPT): Violation[] {
@@ -33,7 +33,7 @@ function violationsOf(
 ): Violation[] {
   const violations: Violation[] = [];
   for (const later of reads) {
-    const accounted = supersession.accountedFor(later);
+    const accounted = accountedWithBeaten(later, supersession, kept);
     const seen = supersession.seenBy(later);
     for (const earlier of reads) {
       if (earlier.endedUs > later.invokedUs) continue;

@@ -150,3 +150,15 @@ describe("violations", () => {
     expect(found(history)).toEqual(["resurrection 1 2 3", "resurrection 2 5 6"]);
   });
 });
+
+test("with global keys, a plain write neither displaces nor hides a conditional one", () => {
+  const history = new HistoryBuilder();
+  const plain = history.put(0, 10, { replicas: 1, dot: { member: 1, start: 1, clock: 1 } });
+  const lock = history.put(20, 30, { isConditional: true });
+  history.read(40, 50, [plain]);
+  const hiding = history.operations[history.read(40, 50, [lock, plain]) - 1];
+  if (hiding !== undefined) hiding.newest = plain;
+  expect(found(history)).toEqual([]);
+  history.hasGlobalKeys = true;
+  expect(found(history)).toEqual(["quorum 2 3", "quorum 4"]);
+});

@@ -7,13 +7,14 @@
  *   holds the write. Holders are the replicas that acknowledged the write; for an `os` write, only those that
  *   have not lost power since. Under `lww`, the read may return a version with a higher dot instead.
  * - The read returns no version that such a write definitely replaced (no resurrection).
- * - The value that a plain GET would show is one of the unexpired values, or nothing if there is none.
+ * - The value that a plain GET would show is one of the unexpired values, or nothing if there is none. It is
+ *   not a plain value if a global one is among them.
  *
  * A delete that found nothing to remove is checked like a read that found nothing.
  */
-import type { History, Operation, Violation } from "../history/history.ts";
+import type { History, Operation, OperationId, Violation } from "../history/history.ts";
 import { describe, violation } from "../history/history.ts";
-import { type RetainedWrites, NOT_KEPT } from "./retained-writes.ts";
+import { type RetainedWrites, NOT_KEPT, accountedWithBeaten } from "./retained-writes.ts";
 import { RequiredWrites } from "./required-writes.ts";
 import { Supersession } from "./supersession.ts";
 
@@ -29,7 +30,7 @@ export function checkReads(
     if (read.kind === "delete" && read.wroteNothing)
       checkIdleDelete(read, history, requiredWrites, supersession, violations);
     if (read.kind !== "get") continue;
-    checkShown(read, violations);
+    checkShown(read, history, violations);
     checkInvented(read, supersession, violations);
     checkAccounts(read, requiredWrites, supersession, kept, violations);
     checkResurrection(read, history, requiredWrites, supersession, violations);
@@ -37,8 +38,14 @@ export function checkReads(
   return violations;
 }
 
-function checkShown(read: Operation, violations: Violation[]): void {
-  const live = read.values.filter((id) => !read.expired.includes(id));
+function checkShown(read: Operation, { operations, hasGlobalKeys }: History, violations: Violation[]): void {
+  const unexpired = read.values.filter((id) => !read.expired.includes(id));
+  const isGlobal = (id: OperationId): boolean => operations[id - 1]?.isConditional === true;
+  // A write without a receipt may have gone through Paxos.
+  const live =
+    hasGlobalKeys === true && unexpired.some(isGlobal)
+      ? unexpired.filter((id) => isGlobal(id) || operations[id - 1]?.dot === null)
+      : unexpired;
   const { newest } = read;
   if (newest === null || (newest === 0 ? live.length === 0 : live.includes(newest))) return;
   const shown = newest === 0 ? "nothing" : `#${newest}`;
@@ -87,7 +94,7 @@ function checkAccounts(
   kept: RetainedWrites,
   violations: Violation[],
 ): void {
-  const accounted = supersession.accountedFor(read);
+  const accounted = accountedWithBeaten(read, supersession, kept);
   for (const write of requiredWrites.of(read)) {
     if (accounted.has(write.id) || kept.isBeaten(write, supersession.seenBy(read))) continue;
     violations.push(violation("quorum", "a read missed an acknowledged write", write, read));

@@ -12,9 +12,12 @@ export function seenInRegion(history: History, members: readonly MemberId[]): Hi
     members.includes(holders[0] ?? standIns[0] ?? answered[0] ?? member);
   // A write refused with CONFLICT is not held against the region. Its client may have seen more than the
   // coordinator has, because other regions deliver records to any replica.
-  const operations = history.operations.map((each) =>
-    isHere(each) && each.code !== "CONFLICT" ? each : asElsewhere(each),
-  );
+  const operations = history.operations.map((each) => {
+    // The replicas of several regions acknowledge a conditional write.
+    const holders = each.holders.filter((holder) => members.includes(holder));
+    if (holders.length > 0) return { ...each, holders };
+    return isHere(each) && each.code !== "CONFLICT" ? each : asElsewhere(each);
+  });
   // Copy these explicitly: on a `HistoryRecorder` they are getters, which the spread below would miss.
   const { lostDisks, powerCuts } = history;
   return { ...history, lostDisks, powerCuts, operations };

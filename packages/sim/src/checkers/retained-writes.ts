@@ -21,6 +21,7 @@ import type { Operation, OperationId } from "../history/history.ts";
 import { keyText } from "../workloads/key-bytes.ts";
 import { readValue } from "../workloads/values.ts";
 import type { Rows } from "./disks.ts";
+import type { Supersession } from "./supersession.ts";
 
 export interface RetainedWrites {
   has(write: Operation): boolean;
@@ -31,12 +32,28 @@ export interface RetainedWrites {
 /** The `RetainedWrites` for the `siblings` policy: no missing write is excused. */
 export const NOT_KEPT: RetainedWrites = { has: () => false, isBeaten: () => false };
 
+/**
+ * Like `Supersession.accountedFor`, but also with what a global delete that `read` does not show has seen.
+ */
+export function accountedWithBeaten(
+  read: Operation,
+  supersession: Supersession,
+  kept: RetainedWrites,
+): ReadonlySet<OperationId> {
+  const dead = supersession.deadGlobalWrites(read.key);
+  return supersession.accountedFor(
+    read,
+    dead.filter((write) => kept.isBeaten(write, supersession.seenBy(read))),
+  );
+}
+
 export class RetainedOnDisk implements RetainedWrites {
   /**
    * Whether the policy is `lww`. If not, no write is ever beaten, and the ledger matters only for displaced
    * conditional writes (`supersession.ts`).
    */
   readonly #isLww: boolean;
+  readonly #hasGlobalKeys: boolean;
   readonly #dots = new Set<string>();
   readonly #writers = new Set<OperationId>();
   /** Keys for which a tombstone was found in a record or a conflict ledger. */
@@ -46,7 +63,8 @@ export class RetainedOnDisk implements RetainedWrites {
    * `held` are the disks when the final reads began: their records and conflict ledgers count. `later` are
    * the disks at the end: only their ledgers count.
    */
-  constructor(held: readonly Rows[], later: readonly Rows[], isLww = true) {
+  constructor(held: readonly Rows[], later: readonly Rows[], isLww = true, hasGlobalKeys = false) {
+    this.#hasGlobalKeys = hasGlobalKeys;
     this.#isLww = isLww;
     for (const rows of held)
       for (const [key, value] of rows) if (isRecordKey(key)) this.#addRecord(key, value);
@@ -61,8 +79,13 @@ export class RetainedOnDisk implements RetainedWrites {
     return dot === null ? kind === "delete" && this.#tombstones.has(key) : this.#dots.has(dotText(dot));
   }
 
-  isBeaten({ dot, isConditional }: Operation, others: readonly Operation[]): boolean {
+  isBeaten({ dot, isConditional, kind, expiryMs }: Operation, others: readonly Operation[]): boolean {
     if (!this.#isLww) return false;
+    if (this.#hasGlobalKeys) {
+      // A global value hides every plain one, and no plain one hides it while it lives.
+      if (others.some((other) => other.isConditional || other.dot === null)) return true;
+      if (isConditional && kind === "put" && expiryMs === 0) return false;
+    }
     // A conditional write is ordered by its base, which clients never learn, so any other write may beat it.
     if (dot === null || isConditional) return others.length > 0;
     return others.some(

@@ -8,7 +8,7 @@
  *   replaces the versions held by its coordinator and by the replicas that acknowledge it, including
  *   concurrent ones. An X with an unknown outcome counts as never ending.
  * - An overwrite X that no majority holds may also displace conditional writes that follow it closely and
- *   have missed it. The last of those must be in the conflict ledger.
+ *   have missed it. The last of those must be in the conflict ledger. With global keys, it displaces none.
  * - An X with a context has seen exactly the writes that its token covers: those that the read returned (or
  *   the write whose receipt had the token), and the writes that these had seen when the token was issued.
  * - Seeing is transitive, but a token or read cannot cover a write that began after the token was issued or
@@ -141,13 +141,22 @@ export class Supersession {
   }
 
   /**
+   * The writes that may have left a global tombstone or an expired global value. Under `lww`, a read does not
+   * show these if the key has a plain version too, although they have replaced what they had seen.
+   */
+  deadGlobalWrites(key: string): readonly Operation[] {
+    if (this.#history.hasGlobalKeys !== true || this.#conditionals.get(key)?.length === 0) return [];
+    return this.writes(key).filter((write) => isDead(write) && (write.isConditional || write.dot === null));
+  }
+
+  /**
    * The conditional writes that the overwrite `write` may have replaced, even if they began after it had
    * ended.
    */
   displacedBy(write: Operation): readonly Operation[] {
     if (write.isConditional || write.contextOf !== null || write.ending !== "ok") return [];
-    const { n } = this.#history;
-    const later = this.#conditionals.get(write.key) ?? [];
+    const { n, hasGlobalKeys = false } = this.#history;
+    const later = hasGlobalKeys ? [] : (this.#conditionals.get(write.key) ?? []);
     if (later.length === 0 || boundHolders(write, this.#history, Infinity).length > n / 2) return [];
     const isClose = ({ invokedUs }: Operation): boolean => invokedUs < write.endedUs + DISPLACES_US;
     return later.filter((other) => isClose(other) && this.#isInLedger(other));
@@ -161,6 +170,11 @@ export class Supersession {
   surelyCovers(write: Operation, other: Operation, history: History): boolean {
     if (write.ending !== "ok" || other.ending !== "ok" || other === write || write.wroteNothing) return false;
     if (other.endedUs >= write.invokedUs) return false;
+    if (history.hasGlobalKeys === true && (write.isConditional || other.isConditional)) {
+      // A plain write never covers a global value, and Paxos may decide without the region of a plain one.
+      if (write.isConditional !== other.isConditional) return false;
+      if (write.contextOf === null) return true;
+    }
     if (write.contextOf === null) {
       // An overwrite does not remove a version with a higher clock if the overwrite itself has been replaced
       // meanwhile.

@@ -401,9 +401,11 @@ class FaultInjector implements ScheduledTarget {
   #takeOver(): boolean {
     const api = this.#sim.member(this.#anyone()).process?.api ?? null;
     const regions = api?.topology.regions ?? [];
-    const region = regions[between(this.#random, 0, regions.length - 1)]?.name ?? "";
+    // One more choice than regions stands for the automatic deciders.
+    const region = regions[between(this.#random, 0, regions.length)];
     if (api === null || regions.length === 1) return false;
-    api.changeMembers({ kind: "decide", namespace: 1, regions: [region] }, 3_000, () => undefined);
+    const names = region === undefined ? null : [region.name];
+    api.changeMembers({ kind: "decide", namespace: 1, regions: names }, 3_000, () => undefined);
     return true;
   }
 

@@ -35,10 +35,10 @@ export interface Operation {
    */
   readonly contextOf: OperationId | null;
   /**
-   * Whether this is a conditional write. A majority decides it, so it has seen every version that any
-   * majority of the replicas held.
+   * Whether this is a conditional write, or its receipt shows that it has run as one. A majority decides it,
+   * so it has seen every version that any majority of the replicas held.
    */
-  readonly isConditional: boolean;
+  isConditional: boolean;
   /** Whether the write carried the token of another key, and so must be refused. */
   readonly isForeign: boolean;
   /**
@@ -135,6 +135,8 @@ export interface History {
    * never removed.
    */
   readonly purgesAfterUs?: number;
+  /** Whether a conditional write makes its key global (design/regions.md#global-keys). */
+  readonly hasGlobalKeys?: boolean;
 }
 
 /** A complete scan of all keys, from the first page to the last. Other operations run between its pages. */

@@ -22,8 +22,8 @@ export const CAUSALITY_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "coordinator/write/put-operation.ts",
-        "if (seen !== null) return writeWith(held, seen, version, nowMs);",
-        "",
+        "if (seen === null) return writeOver(",
+        "if (true) return writeOver(",
       ),
     ],
     checkers: SAFETY,

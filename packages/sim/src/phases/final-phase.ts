@@ -19,7 +19,7 @@ import type { OperationListener, Token, OperationSpec } from "../workloads/workl
 import { isClockFarAhead } from "./partial-healing.ts";
 import type { Observer } from "./observer.ts";
 import { countKeys } from "./key-counts.ts";
-import { localReplicasOf, replicasOfSlot, keysOf, readAfterHealing } from "./keys.ts";
+import { isDecidable, localReplicasOf, replicasOfSlot, keysOf, readAfterHealing } from "./keys.ts";
 import { readSerially } from "./serial-reads.ts";
 
 const HEALING_MS_MAX = 90_000;
@@ -206,7 +206,7 @@ export class FinalPhase {
     if (key === "" || replicas.length < 3 || this.#replicasLeft(key, 1) < replicas.length) return;
     sim.member(stuck).disk.holdSyncs(true);
     const first = replicas[0] ?? 0;
-    this.#ask({ ...this.#spec(key, first), kind: "put", replicas: replicas.length - 1 });
+    this.#ask({ ...this.#overwrite(key, first), replicas: replicas.length - 1 });
     this.#finish();
     this.#ask({ ...this.#spec(key, first), timeoutMs: STUCK_READ_MS });
     this.#finish();
@@ -334,7 +334,7 @@ export class FinalPhase {
       const isRegister = key.startsWith(FAMILIES.register);
       const isSet = key.startsWith(FAMILIES.set);
       const read = this.#lastReads.get(key);
-      if (isRegister) this.#ask({ ...this.#spec(key, member), kind: "put" });
+      if (isRegister) this.#ask(this.#overwrite(key, member));
       else if (read !== undefined) {
         const elements = isSet ? read.operation.elements : null;
         this.#ask({ ...this.#spec(key, member), kind: "put", context: read.token, elements });
@@ -363,6 +363,13 @@ export class FinalPhase {
       };
       this.#sim.scheduler.after(BETWEEN_TRIES_MS * 1000, { onDue: again }, 0);
     });
+  }
+
+  /** An overwrite of a register. It may be refused if the key can be global, and has lost its acceptors. */
+  #overwrite(key: string, member: MemberId): OperationSpec {
+    const { regions = 1, workload } = this.#sim.options;
+    const mayFail = regions > 1 && workload.conditionalPercent > 0 && !isDecidable(this.#sim, key);
+    return { ...this.#spec(key, member), kind: "put", excuses: mayFail ? ["QUORUM"] : [] };
   }
 
   #spec(key: string, member: MemberId): OperationSpec {

@@ -27,6 +27,23 @@ export function localReplicasOf(sim: SimCluster, member: MemberId): (key: string
   return (key) => replicas(key).filter((replica) => local.includes(replica));
 }
 
+/** Returns a lookup from a key to its replicas in each of the regions that decide conditional writes. */
+export function acceptorsOfKey(sim: SimCluster): (key: string) => (readonly MemberId[])[] {
+  const { namespaces, regions, members } = sim.latestTopology;
+  const lookups = regions
+    .filter(({ id }) => namespaces[0]?.decision.regions.includes(id))
+    .map(({ name }) => localReplicasOf(sim, members.find(({ region }) => region === name)?.id ?? 1));
+  return (key) => lookups.map((replicasIn) => replicasIn(key));
+}
+
+/** Whether enough of a key's acceptors still have their disks to decide a conditional write. */
+export function isDecidable(sim: SimCluster, key: string): boolean {
+  const { lasting } = sim;
+  const regions = acceptorsOfKey(sim)(key);
+  const able = regions.filter((all) => 2 * all.filter((id) => lasting.includes(id)).length > all.length);
+  return 2 * able.length > regions.length;
+}
+
 /** Returns a predicate that is true for a key whose replicas have changed since the first epoch. */
 export function hasMoved(sim: SimCluster): (key: string) => boolean {
   const regions = fromAll(sim.latestTopology);

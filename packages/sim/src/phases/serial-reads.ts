@@ -8,7 +8,7 @@ import type { SimCluster } from "../environment/sim-cluster.ts";
 import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";
 import type { HistoryRecorder } from "../workloads/recorder.ts";
 import { beginSerial } from "../workloads/serial-stage.ts";
-import { localReplicasOf } from "./keys.ts";
+import { isDecidable, localReplicasOf } from "./keys.ts";
 
 const TIMEOUT_MS = 10_000;
 /**
@@ -22,9 +22,7 @@ const BETWEEN_TRIES_MS = 500;
 export function readSerially(sim: SimCluster, recorder: HistoryRecorder): void {
   const keys = [...new Set(recorder.serial.map(({ key }) => key))].toSorted();
   for (const key of keys) {
-    const replicas = localReplicasOf(sim, deciderOf(sim))(key);
-    const left = replicas.filter((replica) => sim.lasting.includes(replica)).length;
-    if (left < Math.floor(replicas.length / 2) + 1) continue;
+    if (!isDecidable(sim, key)) continue;
     const first = sim.lasting.filter((member) => {
       const local = sim.regionOf(member).filter((other) => sim.lasting.includes(other));
       return local[0] === member;
@@ -38,14 +36,6 @@ export function readSerially(sim: SimCluster, recorder: HistoryRecorder): void {
       if (key.includes("count")) ask(sim, recorder, key, member, { kind: "increment", by: 1, result: null });
     }
   }
-}
-
-/** A member of the region that decides conditional writes. */
-function deciderOf(sim: SimCluster): MemberId {
-  const { namespaces, regions, members } = sim.latestTopology;
-  const [info] = namespaces;
-  const region = regions.find(({ id }) => id === info?.decision.regions[0]) ?? regions[0];
-  return members.find((member) => member.region === region?.name)?.id ?? 1;
 }
 
 /**

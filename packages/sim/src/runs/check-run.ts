@@ -20,7 +20,7 @@ import { checkSets } from "../checkers/sets.ts";
 import { checkTokens } from "../checkers/tokens.ts";
 import { checkScans } from "../checkers/scans.ts";
 import type { Observer } from "../phases/observer.ts";
-import { hasMoved, localReplicasOf, replicasOfKey, replicasOfSlot } from "../phases/keys.ts";
+import { acceptorsOfKey, hasMoved, replicasOfKey, replicasOfSlot } from "../phases/keys.ts";
 import { FAMILIES } from "../workloads/client.ts";
 import { type History, type Operation, type Violation, violation } from "../history/history.ts";
 import type { HistoryRecorder } from "../workloads/recorder.ts";
@@ -61,7 +61,7 @@ export function checkRun(
   observer: Observer,
 ): Violation[] {
   const { serial } = recorder;
-  const history = historyOf(recorder);
+  const history = { ...historyOf(recorder), hasGlobalKeys: regionsOf(sim).length > 1 };
   // Leave moved keys out of the disk and placement checks: the members that acknowledged a write may no
   // longer be its replicas.
   const isElsewhere = hasMoved(sim);
@@ -117,12 +117,14 @@ function historyOf(recorder: HistoryRecorder): History {
 }
 
 /**
- * The serial operations on keys none of whose replicas has lost its disk. A member with an empty disk may
+ * The serial operations on keys none of whose acceptors has lost its disk. A member with an empty disk may
  * serve until a peer tells it of the loss, and an acceptor that has lost its promises breaks linearizability.
  */
 function judged(sim: SimCluster, { serial, lostDisks }: HistoryRecorder): SerialOperation[] {
-  const replicasOf = localReplicasOf(sim, 1);
-  return serial.filter(({ key }) => lostDisks.every(({ member }) => !replicasOf(key).includes(member)));
+  const acceptorsOf = acceptorsOfKey(sim);
+  return serial.filter(({ key }) =>
+    lostDisks.every(({ member }) => !acceptorsOf(key).flat().includes(member)),
+  );
 }
 
 /**
@@ -136,7 +138,12 @@ function keptOf(sim: SimCluster, { snapshots }: Observer, [first]: readonly Oper
   const later = sim.members.map(({ disk, diskLostUs, lostRows }) =>
     diskLostUs === Infinity ? disk.rows() : lostRows,
   );
-  return new RetainedOnDisk([...held.values()], later, sim.options.policy === "lww");
+  return new RetainedOnDisk(
+    [...held.values()],
+    later,
+    sim.options.policy === "lww",
+    regionsOf(sim).length > 1,
+  );
 }
 
 /**

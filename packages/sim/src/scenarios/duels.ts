@@ -114,6 +114,7 @@ class Scenario {
       sim.pass(1_000);
       this.#heal();
     }
+    const firstEpoch = sim.latestTopology.epoch;
     for (let contest = 0; contest < CONTESTS[this.#subject]; contest++) {
       this.#key = `key-${contest}`;
       this.#appends = [];
@@ -129,7 +130,7 @@ class Scenario {
     // problem.
     const missed =
       untrimmed.length > 0 ? this.#trimAndCheck().filter((each) => untrimmed.includes(each)) : [];
-    const isIdle = this.#subject === "topology" && sim.latestTopology.epoch === 1;
+    const isIdle = this.#subject === "topology" && sim.latestTopology.epoch === firstEpoch;
     return [
       ...forks,
       ...missed,

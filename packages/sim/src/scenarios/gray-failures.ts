@@ -151,8 +151,7 @@ export interface GraySetup {
   readonly membersPerRegion: number;
   readonly part: "member" | "zone" | "region";
   /**
-   * A member of the failing part. The region of member 1 decides the conditional writes under `siblings` and
-   * `lww`.
+   * A member of the failing part. Of two regions, that of member 1 decides the conditional writes.
    */
   readonly member: MemberId;
 }
@@ -194,10 +193,12 @@ const LIMITS = {
 };
 
 /**
- * Whether a request needs a particular region: it is a write to each region, or a single region decides it.
+ * Whether a request may need other regions: it is a write to each, or under `siblings` or `lww` it is
+ * conditional or on a key that may be global.
  */
-export function needsOneRegion({ command, kind, namespace }: LoadRequest): boolean {
-  const isConditional = (kind !== "plain" || command === "DEL") && kind !== "scanning";
+export function needsOtherRegions({ command, kind, namespace }: LoadRequest): boolean {
+  const isConditional =
+    command !== "SET" && command !== "GET" && command !== "pipelined SET" && kind !== "scanning";
   return command === "PUT to each region" || (namespace <= 2 && isConditional);
 }
 
@@ -276,7 +277,7 @@ class GrayRun {
         request.code !== null &&
         request.failure !== "" &&
         !(failure === "the disk is very slow" && request.code === "LOADING") &&
-        !(this.sim.topology.regions.length > 1 && needsOneRegion(request)),
+        !(this.sim.topology.regions.length > 1 && needsOtherRegions(request)),
     );
     const expelled = late.find(({ member, wasWelcome }) => this.#healthy.includes(member) && !wasWelcome);
     return [
@@ -414,11 +415,12 @@ export function runRecurringFailure(code: CoreCode, setup: GraySetup, failure: R
   run.runWith(RECURRING_FAILURES[failure], RECURRING_MS);
   const isExcused = (request: LoadRequest, isAtSick: boolean): boolean => {
     const policy = POLICIES[request.namespace - 1];
-    // The clients of a sick region have nowhere to go, and without a third region, `strong` has no majority
-    // that spares it.
-    return (
-      part === "region" && (isAtSick || needsOneRegion(request) || (regions === 2 && policy === "strong"))
-    );
+    // The clients of a sick region have nowhere to go, and without a third region, no majority spares it.
+    const needsIt =
+      regions === 2
+        ? needsOtherRegions(request) || policy === "strong"
+        : request.command === "PUT to each region";
+    return part === "region" && (isAtSick || needsIt);
   };
   const problems = [...run.misreported(), ...run.runningCost(isExcused, part !== "region")];
   sim.healAll();

@@ -1,6 +1,6 @@
 /**
- * The stress scenario for region changes. A region is added, others are removed, and the region that decides
- * conditional writes changes, while members are killed, regions are isolated, and clients write and delete.
+ * The stress scenario for region changes. A region is added, others are removed, and the regions that decide
+ * conditional writes change, while members are killed, regions are isolated, and clients write and delete.
  * Every remaining region must have all acknowledged writes. Every second seed adds a namespace that the third
  * region must not get; in every fourth seed, that namespace's regions keep changing instead.
  */
@@ -24,6 +24,8 @@ import { Tombstones } from "./tombstones.ts";
 import { streamLimitsOf } from "../environment/config.ts";
 
 const KEYS = 12;
+/** So many of the keys also get conditional writes, and are global until their next delete. */
+const GLOBAL_KEYS = 6;
 const STEPS = 70;
 const SETTLING_MS_MAX = 600_000;
 const REGIONS = ["region-1", "region-2", "region-3"];
@@ -113,13 +115,15 @@ class Scenario {
   }
 
   #ask(): void {
-    const key = `key-${this.#random.below(KEYS)}`;
+    const number = this.#random.below(KEYS);
+    const key = `key-${number}`;
     const member = 1 + this.#random.below(9);
     if (this.#script.sim.member(member).process?.api?.status().state !== "serving") return;
     const kind = this.#random.below(4);
     if (kind === 0) this.#script.remove(member, key, { timeoutMs: 3_000 });
     else if (kind === 1) this.#script.get(member, key, { timeoutMs: 3_000 });
-    else this.#script.put(member, key, { timeoutMs: 3_000 });
+    else
+      this.#script.put(member, key, { timeoutMs: 3_000, isConditional: kind === 2 && number < GLOBAL_KEYS });
   }
 
   #injectFault(): void {
@@ -131,7 +135,7 @@ class Scenario {
     const what = this.#random.below(16);
     if (what < 4) change({ kind: "add-region", region: "region-3" });
     else if (what < 7) this.#join(7 + this.#random.below(3), one);
-    else if (what < 9) change({ kind: "decide", namespace: 1, regions: [region] });
+    else if (what < 9) change({ kind: "decide", namespace: 1, regions: what === 7 ? [region] : null });
     else if (what === 9) change({ kind: "remove-region", region });
     else if (what === 10) sim.member(one).kill();
     else if (what === 11) sim.isolate(sim.regionOf(one));

@@ -53,6 +53,7 @@ export interface OperationOptions {
   readonly fallbacks?: FallbackUse;
   /** For a write: use the context token that this earlier operation returned. */
   readonly contextOf?: Operation;
+  readonly isConditional?: boolean;
   readonly timeoutMs?: number;
   readonly ttlMs?: number;
   readonly valueBytes?: number;

@@ -137,6 +137,7 @@ export class TrackedKeys {
       durability: "fsync",
       timeoutMs: TIMEOUT_MS,
       wantReceipt: false,
+      isCounted: command === "delete" && number % 2_000 === 0,
       ...options,
     };
     api.put(request, { onPut: (_tag, result) => onEnded(result) }, 0);

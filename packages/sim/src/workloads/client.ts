@@ -71,6 +71,7 @@ export class WorkloadClient implements ScheduledTarget, OperationListener {
   #visits = 0;
   #isOver = false;
   #reads = 0;
+  #deletes = 0;
 
   constructor(id: number, stage: WorkloadTarget, shape: WorkloadShape, random: Prng) {
     this.#id = id;
@@ -136,7 +137,8 @@ export class WorkloadClient implements ScheduledTarget, OperationListener {
     const expires = kind === "put" && this.#percent(ttlPercent);
     const context = kind !== "get" && this.#percent(contextPercent) ? this.#token(key) : null;
     const ttlMs = expires ? between(this.#random, 1, ttlMsMax) : 0;
-    const spec: OperationSpec = { ...this.#usual(key), kind, context, ttlMs };
+    const isCounted = kind === "delete" && context === null && ++this.#deletes % 2 === 0;
+    const spec: OperationSpec = { ...this.#usual(key), kind, context, ttlMs, isCounted };
     const isDecided = kind === "put" && context === null && this.#isConditional();
     return isDecided
       ? { ...spec, isConditional: true, replicas: 1, durability: "fsync", fallbacks: "deny" }

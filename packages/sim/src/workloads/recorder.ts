@@ -1,5 +1,6 @@
 /** Sends operations to simulated members and records the history that clients observe. */
 import {
+  CAS_MEMBER,
   type ConditionalResult,
   type ConditionalHandler,
   type GetResult,
@@ -245,6 +246,7 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
       this.#operation.holders = receipt.replicas;
       this.#operation.standIns = receipt.fallbacks;
       this.#operation.dot = receipt.dot;
+      this.#operation.isConditional ||= receipt.dot.member === CAS_MEMBER;
     }
     this.#answered(code, receipt === null ? "" : receipt.token);
   }
@@ -326,6 +328,7 @@ class Call implements ScheduledTarget, GetHandler, PutHandler, ConditionalHandle
       context: context === null ? null : context.token,
       expiryMs: operation.expiryMs,
       wantReceipt: true,
+      isCounted: this.#spec.isCounted,
     };
     api.put(request, this, this.#operation.id);
   }

@@ -42,6 +42,8 @@ export interface OperationSpec {
    * conditional writes. Only for puts without a token.
    */
   readonly isConditional: boolean;
+  /** For a delete: whether to send it as Redis's DEL does, which tries Paxos first in one region. */
+  readonly isCounted: boolean;
   /**
    * The set elements to store in the value, in addition to the write's own ID; null if the key is not a set.
    */
@@ -71,6 +73,7 @@ export function plainRead(member: MemberId, key: string, replicas: number, timeo
     context: null,
     touches: false,
     isConditional: false,
+    isCounted: false,
     elements: null,
     valueBytes: 24,
     ttlMs: 0,
