@@ -86,17 +86,24 @@ export function bootMember(deps: BootDeps, handler: BootHandler): void {
   });
 }
 
+/** The default reserve and the default clock drift together, and some slack. */
+const START_DELAY_MS_MAX = 15_000;
+
 /**
  * Finds out how long to wait before `bootMember`, in ms. A member's hybrid clock begins at its stored
- * ceiling, which after a quick restart is still in the future. Peers would adopt that clock one after
- * another, and meanwhile treat each other's deadlines as expired. CockroachDB waits in the same way. Safety
- * does not depend on it, so the wait is at most `clockReserveMs`.
+ * ceiling, which after a quick restart is still in the future. Its writes would then win against later ones
+ * of other regions, and peers that adopt the clock would treat each other's deadlines as expired. CockroachDB
+ * waits in the same way.
+ *
+ * The ceiling is further ahead than `clockReserveMs` if a fast clock has just been corrected. If it is very
+ * far ahead, the wall clock is probably wrong now, so the member waits only for its reserve.
  */
 export function loadStartDelay(deps: BootDeps, onLoaded: (delayMs: number) => void): void {
   const { storage, clock, limits } = deps;
   const onRows: StorageHandler["onRows"] = (_tag, _error, _keys, [row = null]) => {
     const { ceiling } = (row === null ? null : decodeDirectoryState(row)) ?? NEW_DIRECTORY_STATE;
-    onLoaded(Math.max(0, Math.min(msOfHlc(ceiling) - clock.wallMs(), limits.clockReserveMs)));
+    const aheadMs = msOfHlc(ceiling) - clock.wallMs();
+    onLoaded(aheadMs <= START_DELAY_MS_MAX ? Math.max(0, aheadMs) : limits.clockReserveMs);
   };
   loadDirectoryState(storage, { onRows, onStored: () => undefined }, DIRECTORY_STATE);
 }

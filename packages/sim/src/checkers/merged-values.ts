@@ -15,8 +15,6 @@ import {
 export interface MergeBounds {
   /** The largest difference between two wall clocks. */
   readonly skewMs: number;
-  /** How far a restart can advance a hybrid clock. */
-  readonly clockReserveMs: number;
   /** How long an expired value is kept before it may be freed. */
   readonly expiredAgeMsMax: number;
 }
@@ -234,7 +232,7 @@ class KeyCheck {
    */
   #isLater({ operation: a }: Step, { operation: b }: Step): boolean {
     if (a.dot === null || b.dot === null) return false;
-    const marginUs = (this.#bounds.skewMs + this.#bounds.clockReserveMs) * 1_000;
+    const marginUs = this.#bounds.skewMs * 1_000;
     return (
       a.beganUs > b.endedUs + marginUs || (b.beganUs <= a.endedUs + marginUs && a.dot.clock > b.dot.clock)
     );

@@ -46,6 +46,8 @@ class ComposedProcess implements CoreProcess {
   readonly #onReady: () => void;
   #storage: JournaledStorage | null = null;
   #member: Member | null = null;
+  /** Set while the process waits for its clock's ceiling. */
+  #delayedBoot: (() => void) | null = null;
 
   constructor(
     code: CoreCode,
@@ -121,7 +123,13 @@ class ComposedProcess implements CoreProcess {
       freeDiskBytes,
       suspectedLoss,
     };
-    this.#code.bootMember(deps, this);
+    const boot = (): void => this.#code.bootMember(deps, this);
+    if (this.#options.awaitsCeiling === true)
+      this.#code.loadStartDelay(deps, (delayMs) => {
+        this.#delayedBoot = boot;
+        alarm.wakeAt(clock.monoMs() + delayMs);
+      });
+    else boot();
     storage.onIterationEnd();
   }
 
@@ -136,7 +144,10 @@ class ComposedProcess implements CoreProcess {
   }
 
   onAlarm(): void {
-    this.#member?.onAlarm();
+    const boot = this.#delayedBoot;
+    this.#delayedBoot = null;
+    if (boot !== null) boot();
+    else this.#member?.onAlarm();
   }
 
   onIterationEnd(): void {

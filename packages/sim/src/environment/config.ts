@@ -166,6 +166,11 @@ export interface SimConfig {
    * written immediately.
    */
   readonly engineBatchBytes?: number;
+  /**
+   * Whether a restarted member waits for its clock's ceiling, as the server does. Without the wait, restarts
+   * are quicker and move clocks ahead, which no guarantee but the order of concurrent writes may notice.
+   */
+  readonly awaitsCeiling?: boolean;
   /** Replaces the limits of streaming, which by default needs more keys than a simulation has. */
   readonly streamLimits?: Partial<Pick<Limits, "streamKeysMin" | "streamPageBytes">>;
   readonly machines: readonly MachineOptions[];

@@ -56,7 +56,7 @@ export const MERGE_LIMITS = checkLimits({
   pingEveryMs: 500,
   suspectAfterMs: 1_500,
   scrubIntervalMs: 0,
-  // A real server waits out its reserve before it starts (`loadStartDelay`), and a simulated one does not.
+  // Keeps the wait of a restarted member short.
   clockReserveMs: 400,
 });
 const WAIT_MS_MAX = 180_000;
@@ -87,6 +87,7 @@ export class MergeSteps {
       regions: 3,
       partitions: 16,
       limits: MERGE_LIMITS,
+      awaitsCeiling: true,
       network,
       ...change,
     } as const;
