@@ -13,6 +13,7 @@ import type { Connection, Reply, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
 import { bufferOf } from "../client/tasks.ts";
+import { shownBytes } from "../output/printable.ts";
 import { Failure } from "../shell/failure.ts";
 import { SpaceGate, diskBytesOf } from "./space-gate.ts";
 
@@ -141,7 +142,7 @@ export class KeyWriter {
           : this.#hasSiblings(state)
             ? await this.#writeSiblings(connection, state)
             : null;
-      if (failure !== null && isTransient(failure)) transient = failure;
+      if (failure !== null && isTransient(failure)) transient = namingKey(failure, state.key);
       else {
         if (failure !== null && !OF_ONE_KEY.has(failure.code)) throw failure;
         this[failure === null ? "written" : "refused"]++;
@@ -220,6 +221,13 @@ export function callIn(link: RegionLink, namespace: string, command: Words): Pro
     if (reply instanceof Failure) throw reply;
     return reply;
   });
+}
+
+/** Names the key in a refusal that says "the key is global", because it does not concern the other keys. */
+export function namingKey(failure: Failure, key: Buffer): Failure {
+  const { exitCode, code, message, next } = failure;
+  const named = message.replace("the key is global", () => `the key ${shownBytes(key, 60)} is global`);
+  return named === message ? failure : new Failure(exitCode, code, named, next);
 }
 
 /** A refusal's message without the key's size, so that keys with one reason are counted together. */

@@ -1,28 +1,20 @@
 /**
  * `kvorum restore --undo FROM..TO`: reverts, in place, the keys that changed in a period and have not changed
- * since. The archive shows what has changed until the command began, and a conditional write guards against
- * what changes while it runs.
+ * since. The archive shows what has changed until the command began, and `undoer.ts` guards against what
+ * changes while it runs.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   type BackupCatalog,
   type FollowedNamespace,
-  LOST_SIBLINGS,
   Omissions,
-  UNDECODABLE,
-  isDecodable,
   type Period,
   type Replayed,
-  type Version,
   contains,
   gapsOf,
-  dotText,
   groupsOf,
   hasPrefix,
   holdsForMost,
-  isTokenOfJoin,
-  keyOfRecordKey,
-  namespaceOfRecordKey,
   catalogOf,
   received,
   type Share,
@@ -30,47 +22,29 @@ import {
   regionsWith,
   replay,
   servingRegion,
-  undoOf,
   ALL_SLOTS,
-  storableValues,
 } from "@kvorum/core";
 import { withSpill } from "../archive/host.ts";
 import { type OpenArchive, mustBeReadable, mustMatchCluster } from "../archive/open-archive.ts";
 import { periodText, choiceOf } from "../archive/periods.ts";
 import { listingStep, readCatalogWith } from "../archive/team-catalog.ts";
 import { type OnProgress, withWorkers } from "../archive/worker-processes.ts";
-import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
-import { ReplyMap } from "../client/reply-map.ts";
-import { awaited, bufferOf, promised } from "../client/tasks.ts";
+import { awaited, promised } from "../client/tasks.ts";
 import { keyCount } from "../output/key-count.ts";
 import { exactText } from "../output/printable.ts";
 import { type ConfirmationOptions, confirm } from "../client/confirmation.ts";
-import { EXIT, type ExitCode, Failure, usage, refusal } from "../shell/failure.ts";
+import { EXIT, type ExitCode, usage, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
-import { inNamespace, putCommand, valueOf } from "./key-writer.ts";
 import { type RestoreOptions, noMatchText, restoreWorkers } from "./restore.ts";
-import { SpaceGate, diskBytesOf } from "./space-gate.ts";
+import { type LinkedNamespace, Undoer } from "./undoer.ts";
 import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
 const WAIT_MS_MAX = 30_000;
 /** How long an undo waits for other regions to confirm, before it proceeds with a warning. */
 const CONFIRMING_MS_MAX = 12_000;
-const BATCH_KEYS = 128;
-const BATCHES_AT_ONCE = 4;
-
-interface Change {
-  readonly key: Buffer;
-  readonly before: readonly Version[];
-  readonly after: readonly Version[];
-  readonly isChangedSince: boolean;
-  /** True if `before` is only the newest of the key's earlier values. */
-  readonly losesSiblings: boolean;
-  /** Set once a write has been sent: the context of `after`, with which siblings are written. */
-  context?: string;
-}
 
 export async function undo(
   link: RegionLink,
@@ -202,11 +176,6 @@ async function concludeUndo(
   return code;
 }
 
-/** A namespace with its current policy, and a link to a region that serves it. */
-interface LinkedNamespace extends FollowedNamespace {
-  readonly link: RegionLink;
-}
-
 /** Leaves out, and reports, the namespaces that the cluster no longer has. */
 async function withLinks(
   link: RegionLink,
@@ -280,141 +249,4 @@ async function caughtUp(
       `make sure that 'kvorum backup run' is running for ${regions} and has caught up, then try again. If a region is down, add --incomplete to undo the changes that the archive does contain`,
     );
   }
-}
-
-class Undoer {
-  /** Whether any write may have reached the cluster. */
-  hasSent = false;
-  readonly #sources: readonly LinkedNamespace[];
-  readonly #writes: boolean;
-  readonly counts = { restored: 0, deleted: 0, already: 0, left: 0 };
-  readonly #omissions: Omissions;
-  readonly #gates = new Map<string, SpaceGate>();
-
-  constructor(sources: readonly LinkedNamespace[], writes: boolean, omissions: Omissions) {
-    this.#omissions = omissions;
-    this.#sources = sources;
-    this.#writes = writes;
-  }
-
-  async take(keys: Replayed["keys"]): Promise<void> {
-    for (const { id, name, policy, firstPolicy, link } of this.#sources) {
-      const nowMs = link.nowMs();
-      const changes = keys.flatMap(({ key, records }): Change[] => {
-        if (namespaceOfRecordKey(key) !== id) return [];
-        const isKnown = records.slice(0, 2).every(isDecodable);
-        if (!isKnown) this.#omissions.addKey(UNDECODABLE, name, keyOfRecordKey(key));
-        const change = isKnown ? undoOf(records, firstPolicy, nowMs) : null;
-        if (change === null) return [];
-        // The policy may have been changed since to one that has no siblings.
-        const before = storableValues(change.before, policy);
-        const losesSiblings = before.length < change.before.length;
-        return [{ key: Buffer.from(keyOfRecordKey(key)), ...change, before, losesSiblings }];
-      });
-      const work = async (): Promise<void> => {
-        while (changes.length > 0) {
-          const batch = new Set(changes.splice(-BATCH_KEYS));
-          await link.withRetries(() => this.#undo(link, name, batch));
-        }
-      };
-      await Promise.all(Array.from({ length: BATCHES_AT_ONCE }, work));
-    }
-  }
-
-  /** Removes finished changes from `batch`. A retry rereads the rest, so nothing is written twice. */
-  async #undo(link: RegionLink, namespace: string, batch: Set<Change>): Promise<void> {
-    const call = (commands: readonly Words[]) =>
-      link.atAny((connection) => inNamespace(connection, namespace, commands));
-    const end = (change: Change, outcome: keyof Undoer["counts"]): void => {
-      batch.delete(change);
-      // The archive shows no later write, so a key with its earlier value has yet to get the change.
-      if (outcome === "already" && !change.isChangedSince) {
-        this.#omissions.addKey(
-          "need another --undo later, because the writes to undo have not arrived in this region yet",
-          namespace,
-          change.key,
-        );
-        return;
-      }
-      this.counts[outcome]++;
-      if (outcome === "restored" && change.losesSiblings)
-        this.#omissions.addKey(LOST_SIBLINGS, namespace, change.key);
-      if (outcome === "left")
-        this.#omissions.addKey(
-          "were skipped because they changed again after this period",
-          namespace,
-          change.key,
-        );
-    };
-    const changes = [...batch];
-    const reads = await call(changes.map(({ key }) => ["KV.GET", key]));
-    const due: { change: Change; commands: Words[] }[] = [];
-    for (const [at, change] of changes.entries()) {
-      const read = reads[at];
-      if (read instanceof Failure) throw read;
-      const state = new ReplyMap(read, "the key");
-      const commands = this.#commandsFor(change, state.values(), state.text("context"));
-      if (typeof commands === "string") end(change, commands);
-      else if (this.#writes) due.push({ change, commands });
-      else end(change, doneAs(change));
-    }
-    const space = this.#gates.get(namespace) ?? new SpaceGate(link, namespace);
-    this.#gates.set(namespace, space);
-    await space.admit(due.reduce((sum, { change }) => sum + diskBytesOf(change.key, change.before), 0));
-    this.hasSent ||= due.length > 0;
-    const replies = await call(due.flatMap(({ commands }) => commands.slice(0, 1)));
-    for (const [at, { change, commands }] of due.entries()) {
-      const reply = replies[at];
-      if (reply instanceof Failure && reply.code === "CONDITION") end(change, "left");
-      else {
-        const [failure] = [
-          reply,
-          ...(reply instanceof Failure || commands.length === 1 ? [] : await call(commands.slice(1))),
-        ].filter((each) => each instanceof Failure);
-        if (failure !== undefined) throw failure;
-        end(change, doneAs(change));
-      }
-    }
-  }
-
-  /** The writes that restore a key's earlier state, the first one conditional, or why it needs none. */
-  #commandsFor(
-    change: Change,
-    current: ReturnType<ReplyMap["values"]>,
-    context: string,
-  ): Words[] | "restored" | "deleted" | "already" | "left" {
-    const { key, before, after, isChangedSince } = change;
-    const put = (version: Version, ...options: string[]): Words =>
-      putCommand(key, valueOf(version), ...options);
-    const has = ({ dot, expiryMs }: Version): boolean =>
-      current.some((each) => each.dot === dotText(dot) && each.expiryMs === expiryMs);
-    const isAsLeft =
-      after[0]?.merge === undefined ? after.every(has) : isTokenOfJoin(context, after.toReversed());
-    if (!isChangedSince && current.length === after.length && isAsLeft) {
-      change.context = context;
-      const [oldest, ...others] = before;
-      if (oldest === undefined) return [["KV.DEL", key, "IFCONTEXT", context]];
-      return [
-        put(oldest, "IFCONTEXT", context),
-        ...others.map((version) => put(version, "CONTEXT", context)),
-      ];
-    }
-    const lacking = before.filter(
-      ({ type = "string", value, expiryMs }) =>
-        !current.some(
-          (each) => each.type === type && each.expiryMs === expiryMs && each.value.equals(bufferOf(value)),
-        ),
-    );
-    const isBack = current.length === before.length - lacking.length;
-    // An earlier attempt of this run was interrupted between two siblings.
-    const { context: earlier } = change;
-    if (isBack && lacking.length > 0 && current.length > 0 && earlier !== undefined)
-      return lacking.map((version) => put(version, "CONTEXT", earlier));
-    if (!isBack || lacking.length > 0) return "left";
-    return earlier === undefined ? "already" : doneAs(change);
-  }
-}
-
-function doneAs({ before }: Change): "restored" | "deleted" {
-  return before.length === 0 ? "deleted" : "restored";
 }

@@ -10,14 +10,15 @@
  * clock u64), CRC-32C u32. In a `merge` namespace the format is 3, and a fingerprint of the values (16 bytes)
  * precedes the dots.
  */
+import { assert } from "../../base/assert.ts";
 import { base64urlDecode, base64urlEncode } from "../../base/base64url.ts";
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { crc32c } from "../../base/crc32c.ts";
 import { hash32 } from "../../base/hash.ts";
-import { isContext } from "./causal-context.ts";
-import type { Version } from "./dot.ts";
+import { contextDots, isContext } from "./causal-context.ts";
+import type { Dot, Version } from "./dot.ts";
 import { fingerprintOf } from "./fingerprint.ts";
-import { ENTRY_BYTES, readU16, readU32, writeU16, writeU32 } from "./record-layout.ts";
+import { ENTRY_BYTES, readU16, readU32, writeEntry, writeU16, writeU32 } from "./record-layout.ts";
 import { type SeenContext, isDotTable } from "./seen-context.ts";
 
 const TOKEN_FORMAT = 1;
@@ -66,6 +67,17 @@ export function tagOfToken(token: string): string {
   writeU16(bytes, 3, 0);
   writeU32(bytes, bytes.length - 4, crc32c(bytes, 0, bytes.length - 4));
   return base64urlEncode(bytes);
+}
+
+/** Reduces the token of a read, except under `merge`, so that a write replaces only the `isChosen` values. */
+export function narrowedToken(token: string, isChosen: (dot: Dot) => boolean): string {
+  const bytes = base64urlDecode(token);
+  assert(bytes?.[0] === TOKEN_FORMAT, "only the token of a read names the dots of all values");
+  const chosen = contextDots(bytes.subarray(FIXED, FIXED + readU16(bytes, 1) * ENTRY_BYTES)).filter(isChosen);
+  for (const [at, { member, start, clock }] of chosen.entries())
+    writeEntry(bytes, FIXED + at * ENTRY_BYTES, member, start, clock);
+  writeU16(bytes, 1, chosen.length);
+  return tagOfToken(base64urlEncode(bytes));
 }
 
 /** Whether a valid token of a `merge` key was issued for exactly these live values, given newest first. */
