@@ -2,10 +2,14 @@
  * Backups, restores, exports and feeds of clusters whose regions store different data, are cut off, or are
  * lost.
  */
+import { execFileSync } from "node:child_process";
+import { join } from "node:path";
+import { readTopology, unknownAddresses } from "@kvorum/core";
 import { eventually, type LocalCluster } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { COMPLETE, RUN, quietInstant } from "../../fixtures/backups.fixture.ts";
 import { startCluster, errorOutputOf } from "../../fixtures/local-cluster.fixture.ts";
+import { folderOf } from "../../releases/releases.fixture.ts";
 
 const at = (site: LocalCluster, member: number): string => `--server 127.0.0.1:${site.base + member}`;
 const start = (regions: number, policy: string): Promise<LocalCluster> =>
@@ -51,6 +55,71 @@ test("one command rebuilds namespaces that are stored in different regions, with
   for (const [name, member] of homes)
     expect(await target.contents(member, name)).toEqual({ key: `${name} until -1` });
   expect(await target.run(`${restore} ${at(target, 2)}`)).toContain("in addition to 4");
+});
+
+/** The values of a key, the one that GET returns first, each with `global` or `plain`. */
+async function versionsOf(site: LocalCluster, key: string): Promise<string[]> {
+  const words = [await (await site.retryingClient(1)).call("KV.GET", key)].flat(3).map(String);
+  return words.flatMap((word, index) =>
+    word === "value"
+      ? `${words[index + 1]} ${words[index + 3]?.startsWith("cas.") ? "global" : "plain"}`
+      : [],
+  );
+}
+
+test("all tools prefer a global value to a newer plain one, and need the plain writes of every region", async () => {
+  const site = await start(3, "siblings");
+  const [west, east] = [await site.retryingClient(1), await site.retryingClient(3)];
+  await site.run(`feed mirror --create ${at(site, 1)}`);
+  await west.set("plain", "old");
+  await backUp(site, 1, 2);
+  await site.run("dev partition region-3");
+  await eventually(() => west.set("lock", "west", "NX"));
+  await east.set("lock", "east");
+  const during = await quietInstant();
+  await site.sandbox.clock.fastForwardUntil(
+    "the archive warns",
+    async () => (await site.begin("backup verify --from archive").ended).code === 1,
+  );
+  await site.run("dev heal");
+  await eventually(async () => expect(await versionsOf(site, "lock")).toEqual(["west global", "east plain"]));
+  const line = '{"key":"lock","value":"west","siblings":[{"value":"east"}]}';
+  expect(await eventually(() => site.run(`export ${at(site, 1)}`))).toContain(line);
+  await eventually(async () =>
+    expect(String(await west.call("KV.FEED", "READ", "mirror"))).toMatch(/lock,versions,value,west,.*east/),
+  );
+
+  const from = await quietInstant();
+  await west.set("plain", "bad");
+  await site.run(`restore --from archive --undo ${from}..${await quietInstant()} --yes ${at(site, 1)}`);
+  expect(await versionsOf(site, "plain")).toEqual(["old plain"]);
+  await quietInstant();
+  for (const member of [1, 2]) await site.backedUp(member);
+
+  const restore = `restore --from ${site.sandbox.path("archive")} --at`;
+  for (const target of [await startCluster("--members", "1"), await start(3, "siblings")]) {
+    await target.run(`${restore} latest`);
+    expect(await versionsOf(target, "lock")).toEqual(["west plain", "east plain"]);
+    expect(await versionsOf(target, "plain")).toEqual(["old plain"]);
+  }
+  expect(errorOutputOf(await site.begin(`${restore} ${during} --into during`).ended, 6)).toContain(
+    "writes made in region region-3 after",
+  );
+});
+
+test("an archive of 1.0.0-rc.3 is restored with its single deciding region, and with global keys", async () => {
+  const target = await startCluster("--regions", "3", "--members", "1", "--namespace", "default:siblings");
+  const fixture = join(folderOf("1.0.0-rc.3"), "three-regions.tar.gz");
+  execFileSync("tar", ["-xzf", fixture, "-C", target.sandbox.path(""), "plain"]);
+  await target.run("restore --from plain --at latest");
+  const text = String(await (await target.retryingClient(1)).call("KV.ADMIN", "TOPOLOGY"));
+  const topology = readTopology((JSON.parse(text) as { text: string }).text, unknownAddresses);
+  for (const name of ["default", "sessions"])
+    expect(topology?.namespaces.find((each) => each.name === name)).toMatchObject({
+      hasGlobalKeys: true,
+      isPinned: true,
+      decision: { regions: [1] },
+    });
 });
 
 test("a restore leaves out the writes that were discarded with a lost region, and its feed reports the loss", async () => {

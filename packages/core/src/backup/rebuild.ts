@@ -256,7 +256,7 @@ function placementStep(topology: Topology, info: NamespaceInfo, goal: Goal): Nam
   const stored = regionsWith(topology, info);
   const changesPolicy = info.policy !== goal.policy;
   if (changesPolicy && stored.length === 1) return { kind: "policy", namespace, policy: goal.policy };
-  const wanted = changesPolicy ? deciders : goal.regions;
+  const wanted = changesPolicy ? deciders.slice(0, 1) : goal.regions;
   if (wanted === null) return info.regions === undefined ? null : { kind: "place", namespace, regions: null };
   const missing = wanted.find((region) => !stored.includes(region));
   if (missing !== undefined) return { kind: "place", namespace, regions: [...stored, missing] };
@@ -308,7 +308,7 @@ function decidersStep(
   const fits = mayDecide(topology, info, placement);
   if (fits && (current.deciders.join() !== deciders.join() || (current.isAutomatic && !isAutomatic)))
     return { kind: "decide", namespace: info.id, regions: deciders };
-  return isAutomatic && !current.isAutomatic ? { kind: "decide", namespace: info.id, regions: null } : null;
+  return isAutomatic && info.isPinned === true ? { kind: "decide", namespace: info.id, regions: null } : null;
 }
 
 function isSameSet(one: readonly string[], other: readonly string[]): boolean {
