@@ -190,6 +190,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
     const { storage, limits, events } = this.#deps;
     const placement = this.#placement;
     return new ConflictLedger({
+      self: this.#deps.self,
       storage,
       clock: this.#clock,
       timers: this.#timers,

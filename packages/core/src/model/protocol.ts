@@ -20,6 +20,9 @@ export const PROTOCOL_AFTER_RC2 = 20;
 /** The first version in which plain writes respect global keys (design/upgrades.md#global-keys). */
 export const PROTOCOL_GLOBAL_KEYS = 21;
 
+/** The first version in which acceptors store the conflict ledger entries of a proposer. */
+export const PROTOCOL_SHARED_LEDGER = 21;
+
 /** The refusal of a member that runs 1.0.0-rc.2. It follows the member's name. */
 export const RUNS_RC2_TEXT =
   "runs kvorum 1.0.0-rc.2, which cannot share a cluster with a later release; stop all members, upgrade all of them, and start them again, and leave their data directories unchanged";

@@ -22,8 +22,8 @@ export const CONFLICT_BUGS: readonly Mutant[] = [
     patches: [
       patch(
         "replication/ledger/conflict-ledger.ts",
-        "storage.append(key, row, durability, this, position.number);",
-        "this.#deps.timers.after(Object.assign(new Timer(), { onTimer: () => storage.append(key, row, durability, this, position.number) }), 500);",
+        "this.#deps.storage.append(key, row, durability, { onStored, onRows: () => this.onRows() }, 0);",
+        "this.#deps.timers.after(Object.assign(new Timer(), { onTimer: () => this.#deps.storage.append(key, row, durability, { onStored }, 0) }), 500);",
       ),
     ],
     checkers: ["durability"],

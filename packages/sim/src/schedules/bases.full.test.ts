@@ -12,7 +12,8 @@ import { testPlanted } from "./planted.fixture.ts";
 
 const VERDICT = "coordinator/cas/evaluate.ts";
 const PROPOSAL = "coordinator/cas/proposal-operation.ts";
-const LOGS = "this.#attempt.logDropped(this.deps, this.#key, proposal.plan)";
+const LOGS = "if (entries.length === 0)";
+const STORES = 'for (const entry of entries) this.deps.ledger.store(this.#key, entry, "fsync");';
 const NEAR = [...REPLICAS, X, Y];
 const CROSSING_MS = 300;
 
@@ -149,19 +150,15 @@ function proposerOfOverwriteFails(isDiskSlow: boolean): (k: OneKey) => readonly 
 }
 
 /**
- * A write times out while its proposer waits for the ledger's fsync. Its client is told that nothing was
+ * A write times out while its proposer waits for the acceptors' ledgers. Its client is told that nothing was
  * written.
  */
 function timeoutWhileLogging(k: OneKey): readonly string[] {
   twoSiblings(k);
-  const { disk } = k.sim.member(A);
-  k.hold([B, C], A);
+  k.hold(A, [B, C], /StoreConflict /);
   const write = k.conditional(A, "new", { timeoutMs: 20 });
-  k.pass();
-  disk.holdSyncs(true);
-  k.release();
   k.until("the timeout", () => write.code !== "");
-  disk.holdSyncs(false);
+  k.release();
   k.expect("the write", write.code, "TIMEOUT");
   return k.endsWith("one | two");
 }
@@ -197,11 +194,11 @@ testPlanted([
     bug: "the proposer logs replaced siblings only when it commits",
     problem: /the ledger: "", not "one \| two"/,
     patches: [
-      patch(PROPOSAL, LOGS, "false"),
+      patch(PROPOSAL, LOGS, "if (true)"),
       patch(
         PROPOSAL,
         'this.#enter("committing");',
-        'this.#enter("committing"); this.#attempt.logDropped(this.deps, this.#key, { ...proposal.plan, jobs: [] });',
+        `this.#enter("committing"); const entries = this.#attempt.entriesOfDropped(this.deps, this.#key, { ...proposal.plan, jobs: [] }); ${STORES}`,
       ),
     ],
     run: onOneKey(proposerOfOverwriteFails(false)),
@@ -209,7 +206,7 @@ testPlanted([
   {
     bug: "the proposer sends ACCEPT before its ledger entries are on disk",
     problem: /the ledger: "", not "one \| two"/,
-    patches: [patch(PROPOSAL, LOGS, `(${LOGS}, false)`)],
+    patches: [patch(PROPOSAL, LOGS, `${STORES} if (true)`)],
     run: onOneKey(proposerOfOverwriteFails(true)),
   },
   {

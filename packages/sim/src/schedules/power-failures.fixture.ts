@@ -116,6 +116,7 @@ class Run {
       ["Counted", "Scanned", "ListConflicts reply", "AskForReport reply", "ReadRecords reply"],
       () => this.#list(),
     );
+    this.#repeat(["StoreConflict reply"], () => this.#replaceSiblings());
     this.#repeat(["ReadJournal reply", "AskForLag reply"], () => this.#followFeed());
     this.#repeat(["Hint", "KeepHint", "DeliverHints reply", "LeaveReply"], () => this.#writeDuringOutage());
     this.#repeat(["ChildDigests reply", "HasNoOrphanedData reply", "FetchUsers reply"], () =>
@@ -229,6 +230,16 @@ class Run {
       if (contextOf.ending === "ok") this.#put(member, { contextOf });
       this.#settle();
     }
+  }
+
+  #replaceSiblings(): void {
+    const script = this.#script;
+    const key = `key-${this.#keys++}`;
+    const contextOf = script.ended(script.get(1, key));
+    if (contextOf.ending !== "ok") return;
+    for (const member of [1, 2]) script.ended(script.put(member, key, { contextOf }));
+    const ending = attempt(script, 1, key, "value", { condition: "present" });
+    this.#runUntil(() => ending.code !== "");
   }
 
   #list(): void {

@@ -6,6 +6,7 @@ import { casDot } from "../../algorithms/version/cas-actor.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { contextCount } from "../../algorithms/version/record-layout.ts";
 import { VECTOR_ENTRIES_TOLERATED } from "../../repair/tombstone-gc/gc-queue.ts";
+import type { LedgerEntry } from "../../replication/ledger/conflict-ledger.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
 import { writeOver } from "../write/build-record.ts";
 import type { Commit } from "../write/commit.ts";
@@ -80,22 +81,24 @@ export class Attempt {
   }
 
   /**
-   * Logs the versions that `plan` drops unread in the conflict ledger, and returns whether there are any. The
-   * entries must be on disk before the first ACCEPT leaves: from then on another member can complete the
-   * round, and it sees only the new record. The replicas cannot log them instead, because each may hold just
-   * one of the siblings.
+   * The conflict ledger entries of the versions that `plan` drops unread. A majority must have them on disk
+   * before the first ACCEPT leaves: from then on another member can complete the round, and it sees only the
+   * new record. The replicas cannot find these versions themselves, because each may hold just one of the
+   * siblings.
    */
-  logDropped({ ledger }: CoordinatorDeps, storageKey: Bytes, plan: ProposalPlan): boolean {
+  entriesOfDropped({ ledger }: CoordinatorDeps, storageKey: Bytes, plan: ProposalPlan): LedgerEntry[] {
     const carried = plan.jobs.flatMap(({ envelope }) =>
       envelope.carried.length > 0 ? [envelope.carried] : [],
     );
     const displaced = [...this.promises.expiredByMerge(carried), ...plan.losers];
-    for (const { version, by } of displaced) ledger.noteDisplaced(storageKey, version, by);
     for (const each of plan.losers)
       if (each.isCreatedTwice) ledger.noteCreatedTwice(storageKey, each.version);
-    const overwrites = newWritesOf(plan).filter(({ overwritten }) => overwritten.length > 0);
-    for (const written of overwrites) written.logOverwritten(ledger, storageKey, "fsync");
-    return displaced.length + overwrites.length > 0;
+    return [
+      ...displaced.map(({ version, by }) => ledger.newEntry(storageKey, "concurrent", version, by)),
+      ...newWritesOf(plan).flatMap(({ overwritten, version }) =>
+        overwritten.map((sibling) => ledger.newEntry(storageKey, "overwritten", sibling, version.dot)),
+      ),
+    ];
   }
 }
 

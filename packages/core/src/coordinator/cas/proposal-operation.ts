@@ -4,7 +4,7 @@
  *
  * 1. *Prepare*: a majority promises a ballot and reports its accepted and committed records.
  * 2. *Decide* a batch of jobs, on the record accepted at the highest ballot merged with the committed records
- *    (`attempt.ts`). Versions that the new record drops unread are fsynced to the conflict ledger.
+ *    (`attempt.ts`). Versions that the new record drops unread go to the conflict ledgers of a majority.
  * 3. *Accept* at a majority, on disk. The record is now chosen, even if another member completes the round.
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
@@ -42,9 +42,9 @@ import { type ProposalPlan, answerAll, refuseAll } from "./plan.ts";
 
 /**
  * For each phase, the phases that may precede it. Four are outside Paxos. `opening`: reading this member's
- * own record. `logging`: waiting for the conflict ledger's fsync. `backoff`: waiting before a retry, usually
- * after losing to another proposer. `lingering`: waiting briefly for the last round's clients to join the
- * next one.
+ * own record. `logging`: waiting for the acceptors' conflict ledgers. `backoff`: waiting before a retry,
+ * usually after losing to another proposer. `lingering`: waiting briefly for the last round's clients to join
+ * the next one.
  */
 const COMES_AFTER = {
   opening: ["opening", "preparing", "logging", "accepting", "committing", "backoff", "lingering"],
@@ -67,6 +67,8 @@ class Phase {
   refusal: OutcomeCode = "QUORUM";
   /** The queue length that ends lingering. */
   lingersFor = Infinity;
+  /** The step that follows logging. */
+  onLogged: (() => void) | null = null;
 
   constructor(name: Phase["name"], beganMs: number) {
     this.name = name;
@@ -75,7 +77,7 @@ class Phase {
 
   /** Whether the phase waits for the answers of acceptors. */
   get isPolling(): boolean {
-    return this.name === "preparing" || this.name === "accepting";
+    return this.name === "preparing" || this.name === "logging" || this.name === "accepting";
   }
 }
 
@@ -206,16 +208,17 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     // An acceptor whose state is corrupt has forgotten its promises. It may still accept this ballot if all
     // other acceptors have promised it, because no lower ballot can be chosen without one of them.
     const corrupt = this.#acceptors.poll.lastCorrupt;
-    if (!this.#attempt.logDropped(this.deps, this.#key, proposal.plan))
-      return this.#accept(proposal, corrupt);
+    const entries = this.#attempt.entriesOfDropped(this.deps, this.#key, proposal.plan);
+    if (entries.length === 0) return this.#accept(proposal, corrupt);
     this.#enter("logging");
-    const { id } = this;
-    this.deps.ledger.whenStored(() => {
-      if (this.id !== id) return;
+    this.#phase.onLogged = () => {
       // A job that has timed out was told that nothing was written, so this plan must not be proposed.
       if (this.#batch.jobs.some(({ isDone }) => isDone)) this.#open();
       else this.#accept(proposal, corrupt);
-    });
+    };
+    this.#askAll((replica) =>
+      this.#acceptors.log(replica, entries, (code) => this.#onAnswer(replica, code, NO_BALLOT)),
+    );
   }
 
   /** `corrupt` is an acceptor that may replace its corrupt state with this proposal, or 0. */
@@ -320,7 +323,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   /** Takes the next step if the current phase has reached its majority, or no longer can. */
   #settle(): void {
-    const { name, isAsking, isPolling, isContested, refusal } = this.#phase;
+    const { name, isAsking, isPolling, isContested, refusal, onLogged } = this.#phase;
     const { proposal, commit } = this.#attempt;
     const { poll } = this.#acceptors;
     if (commit !== null && proposal !== null) {
@@ -328,6 +331,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       else if (commit.state === "impossible") this.#refuse("UNKNOWN", NOT_COMMITTED);
     } else if (isAsking || !isPolling) return;
     else if (poll.isReached && name === "preparing") this.#decide();
+    else if (poll.isReached && onLogged !== null) onLogged();
     else if (poll.isReached) {
       this.#enter("committing");
       this.#commit();
@@ -364,7 +368,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     const isDecider = placement.decidesHere(namespace) && where.replicas.includes(self);
     if (!isDecider || this.#batch.decidingSince !== this.#decidingSince)
       this.#refuse("QUORUM", DECIDED_ELSEWHERE);
-    else if (name === "logging" || isPolling) this.#backOff();
+    else if (isPolling) this.#backOff();
     else if (name === "committing") {
       this.register();
       this.#commit();
@@ -395,12 +399,13 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   }
 
   /**
-   * Revokes the accept or commit acknowledgment of a peer that lost data. Its promises stay valid, because
+   * Revokes the acknowledgments of a peer that lost data. Its promises stay valid, because
    * after recovery it refuses all ballots up to its clock at that time.
    */
   override onPeerLostData(peer: MemberId): void {
     this.#attempt.commit?.onDataLost(peer);
-    if (this.#phase.name === "accepting" && this.#acceptors.poll.hasPositiveReply(peer))
+    const { name } = this.#phase;
+    if ((name === "logging" || name === "accepting") && this.#acceptors.poll.hasPositiveReply(peer))
       this.#fail(peer, "QUORUM", NO_BALLOT);
     this.#settle();
   }

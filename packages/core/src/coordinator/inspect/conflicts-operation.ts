@@ -1,9 +1,12 @@
 /**
  * Merges one page of the conflict ledgers of all reachable members, the newest entries first. Entries below
- * the end of any member's page are left for the next page, so that none is skipped.
+ * the end of any member's page are left for the next page, so that none is skipped. The copies of an entry
+ * share a position, and so a page, on which only one of them is listed.
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
+import { sameDot } from "../../algorithms/version/dot.ts";
+import { comparePositions } from "../../replication/ledger/conflict-index.ts";
 import type { ConflictCursor, ConflictRow } from "../../replication/ledger/conflict-page.ts";
 import { decodeConflict } from "../../storage/conflict-row.ts";
 import type { ConflictsRequest, ConflictsHandler, FoundConflict } from "../request/conflicts.ts";
@@ -33,12 +36,15 @@ export class ConflictsOperation extends CoordinatorOperation {
     this.register();
     deps.timers.after(this, this.#request.timeoutMs);
     for (const { id } of deps.topology.members) this.#waiting.add(id);
-    for (const { id } of deps.topology.members)
-      deps.calls.call(id, listConflicts, this.#request, ({ reply }) => {
+    const { below } = this.#request;
+    for (const { id } of deps.topology.members) {
+      const query = { ...this.#request, below: below && { ...below, member: id } };
+      deps.calls.call(id, listConflicts, query, ({ reply }) => {
         if (this.#done || !this.#waiting.delete(id)) return;
         if (reply === null || !this.#take(id, reply.rows, reply.through)) this.#unavailable.push(id);
         this.#settle();
       });
+    }
   }
 
   override onPeerDown(): void {
@@ -55,7 +61,7 @@ export class ConflictsOperation extends CoordinatorOperation {
   #take(member: MemberId, rows: readonly ConflictRow[], through: ConflictCursor | null): boolean {
     const { below, count } = this.#request;
     const end = through === null ? null : { ...through, member };
-    if (end !== null && below !== null && compareCursors(end, below) >= 0) return false;
+    if (end !== null && below !== null && comparePositions(end, below) >= 0) return false;
     for (const { number, row } of rows.slice(0, count)) this.#add(member, number, row);
     if (end !== null) this.#raise(end);
     this.#cut();
@@ -68,21 +74,25 @@ export class ConflictsOperation extends CoordinatorOperation {
     if (conflict === null || (namespace !== 0 && conflict.namespace !== namespace)) return;
     if (key !== null && !bytesEqual(conflict.key, key)) return;
     const found = { ...conflict, member, number };
-    if (below === null || compareCursors(found, below) < 0) this.#found.push(found);
+    if (below !== null && comparePositions(found, below) >= 0) return;
+    const isListed = this.#found.some(
+      (each) => comparePositions(each, found) === 0 && sameDot(each.dot, found.dot),
+    );
+    if (!isListed) this.#found.push(found);
   }
 
   /** Keeps only the newest `count` entries, and leaves the rest for the next page. */
   #cut(): void {
     const { count } = this.#request;
-    this.#found.sort((a, b) => compareCursors(b, a));
+    this.#found.sort((a, b) => comparePositions(b, a));
     const last = this.#found[count - 1];
     if (this.#found.length <= count || last === undefined) return;
-    this.#found = this.#found.slice(0, count);
+    this.#found = this.#found.filter((found) => comparePositions(found, last) >= 0);
     this.#raise(cursorOf(last));
   }
 
   #raise(cursor: ConflictCursor): void {
-    if (this.#horizon === null || compareCursors(cursor, this.#horizon) > 0) this.#horizon = cursor;
+    if (this.#horizon === null || comparePositions(cursor, this.#horizon) > 0) this.#horizon = cursor;
   }
 
   #settle(): void {
@@ -91,7 +101,7 @@ export class ConflictsOperation extends CoordinatorOperation {
     this.retire();
     const horizon = this.#horizon;
     const entries =
-      horizon === null ? this.#found : this.#found.filter((found) => compareCursors(found, horizon) >= 0);
+      horizon === null ? this.#found : this.#found.filter((found) => comparePositions(found, horizon) >= 0);
     const unavailable = this.#unavailable.toSorted((a, b) => a - b);
     this.#handler.onConflicts(this.#tag, { code: "OK", entries, unavailable, next: horizon });
   }
@@ -99,9 +109,4 @@ export class ConflictsOperation extends CoordinatorOperation {
 
 function cursorOf({ instant, member, number }: FoundConflict): ConflictCursor {
   return { instant, member, number };
-}
-
-/** Orders ledger positions oldest first. */
-function compareCursors(a: ConflictCursor, b: ConflictCursor): number {
-  return a.instant - b.instant || a.member - b.member || a.number - b.number;
 }

@@ -14,6 +14,7 @@ import type { Events } from "../../ports/events.ts";
 import type { Storage } from "../../ports/storage.ts";
 import type { HintKeeper } from "../../replication/replica/hint-keeper.ts";
 import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
+import type { PeerTable } from "../../cluster/peers/peer-table.ts";
 import type { ConflictLedger } from "../../replication/ledger/conflict-ledger.ts";
 import type { Programs } from "../../ports/programs.ts";
 import type { Random } from "../../ports/random.ts";
@@ -58,7 +59,7 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly acceptor: CasAcceptor;
   readonly storage: Storage;
   readonly store: RecordStore;
-  readonly peers: Peers;
+  readonly peers: Peers & Pick<PeerTable, "protocolOf">;
   readonly rollbacks: Pick<RollbackCheck, "floorOf">;
   readonly calls: Calls;
   readonly probes: Probes;

@@ -9,7 +9,7 @@ export interface ConflictsRequest extends ConflictQuery {
   readonly timeoutMs: number;
 }
 
-/** A ledger entry, with the member that logged it. Others may have logged the same version. */
+/** A ledger entry, with a member that stores it. Other entries may have the same version. */
 export interface FoundConflict extends Conflict {
   readonly member: MemberId;
   readonly number: number;

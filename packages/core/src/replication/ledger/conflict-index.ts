@@ -33,9 +33,12 @@ export class ConflictIndex {
     return this.size === 0 ? null : (this.#items.at(-1) ?? null);
   }
 
-  /** Appends `item`, which must be newer than all items in the index. */
+  /** Adds `item`, unless its position is taken. An entry of another member need not be the newest. */
   add(item: IndexedConflict): void {
-    this.#items.push(item);
+    const at = this.#firstNotBelow(item);
+    const next = this.#items[at];
+    if (next !== undefined && comparePositions(next, item) === 0) return;
+    this.#items.splice(at, 0, item);
     this.#bytes += item.bytes;
   }
 

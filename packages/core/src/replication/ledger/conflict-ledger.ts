@@ -11,6 +11,7 @@ import { keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
+import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { Events } from "../../ports/events.ts";
@@ -44,7 +45,7 @@ export interface ConflictStatus {
   readonly bytes: number;
   /** Time of the oldest entry in ms since 1970; 0 if the ledger is empty. */
   readonly oldestMs: number;
-  /** Entries written since the member started. */
+  /** Entries that the member has made since it started, without the copies that it stores for others. */
   readonly written: number;
   /** Entries evicted for lack of room before their retention ended, since the member started. */
   readonly overflowed: number;
@@ -55,7 +56,13 @@ export interface ConflictStatus {
   readonly doubleGrants: readonly { readonly namespace: string; readonly lastMs: number }[];
 }
 
+/** An entry has the same position in every ledger that stores it, so that readers recognize its copies. */
+export interface LedgerEntry extends ConflictPosition {
+  readonly row: Bytes;
+}
+
 export interface LedgerDeps {
+  readonly self: MemberId;
   readonly storage: Storage;
   readonly clock: HybridClock;
   readonly timers: Timers;
@@ -68,16 +75,14 @@ const TRIM_INTERVAL_MS = 60_000;
 /** Maximum entries removed in one event-loop iteration. Trimming continues after `TRIM_AGAIN_MS`. */
 const TRIM_MAX = 1_000;
 const TRIM_AGAIN_MS = 10;
-/** Storage tag for deleting an entry. An append that adds an entry is tagged with the entry's number. */
-const REMOVAL = -1;
+/** Multiplying by this number spreads consecutive member IDs evenly over 32 bits. */
+const GOLDEN_RATIO = 0x9e37_79b1;
 
 export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   readonly #deps: LedgerDeps;
   readonly #index = new ConflictIndex();
-  /** Rows whose append has not completed, by their number. */
-  readonly #unstored = new Map<number, Bytes>();
-  /** Callbacks of `whenStored`, by the number of the entry that each waits for. */
-  readonly #resumes = new Map<number, () => void>();
+  /** Rows whose append has not completed, by their position. */
+  readonly #unstored = new Map<string, Bytes>();
   readonly #doubleGrantMs = new Map<NamespaceId, number>();
   /** Number of `ConflictPage` reads in progress. */
   readers = 0;
@@ -92,8 +97,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   constructor(deps: LedgerDeps) {
     super();
     this.#deps = deps;
-    // Numbering starts from the clock, so that entries from before and after a restart hardly ever collide.
-    this.#number = deps.clock.reading() % 0x1_0000_0000;
+    // Entries of different members, or from before and after a restart, must hardly ever share a position.
+    this.#number = (deps.clock.reading() + Math.imul(deps.self, GOLDEN_RATIO)) >>> 0;
   }
 
   /** Loads the index of the entries on disk in the background, and starts periodic trimming. */
@@ -126,8 +131,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
    * Returns the row of an entry whose append is still in flight, or null. Readers need it because other
    * replicas can acknowledge a write before this member has stored it.
    */
-  unstoredRow({ number }: ConflictPosition): Bytes | null {
-    return this.#unstored.get(number) ?? null;
+  unstoredRow(position: ConflictPosition): Bytes | null {
+    return this.#unstored.get(positionName(position)) ?? null;
   }
 
   /** Under `lww`, logs the losing versions and keeps only the winner. Other records stay unchanged. */
@@ -159,22 +164,9 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     this.#doubleGrantMs.set(namespaceOfRecordKey(storageKey), msOfHlc(this.#deps.clock.reading()));
   }
 
-  /**
-   * Calls `resume` once the entry that was just logged is stored, and with it all earlier ones of the same
-   * durability. Never calls it synchronously.
-   */
-  whenStored(resume: () => void): void {
-    const number = this.#number;
-    assert(
-      this.#unstored.has(number) && !this.#resumes.has(number),
-      "the caller must have just logged an entry",
-    );
-    this.#resumes.set(number, resume);
-  }
-
   remove(position: ConflictPosition): void {
     this.#index.remove(position);
-    this.#deps.storage.append(conflictKey(position), null, "os", this, REMOVAL);
+    this.#deps.storage.append(conflictKey(position), null, "os", this, 0);
   }
 
   status(): ConflictStatus {
@@ -198,12 +190,8 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
     if (this.#counted) this.#trim();
   }
 
-  onStored(tag: number, error: StorageError | null): void {
+  onStored(_tag: number, error: StorageError | null): void {
     assert(error === null, "a failed append must stop the member instead of calling back");
-    this.#unstored.delete(tag);
-    const resume = this.#resumes.get(tag);
-    this.#resumes.delete(tag);
-    resume?.();
   }
 
   onRows(): void {
@@ -211,10 +199,15 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   }
 
   #enter(storageKey: Bytes, kind: ConflictKind, loser: Version, winner: Dot, durability: Durability): void {
-    const { storage, clock, limits } = this.#deps;
+    this.store(storageKey, this.newEntry(storageKey, kind, loser, winner), durability);
+  }
+
+  /** Builds an entry without storing it. */
+  newEntry(storageKey: Bytes, kind: ConflictKind, loser: Version, winner: Dot): LedgerEntry {
+    const { clock, limits } = this.#deps;
     const instant = Math.max(clock.reading(), this.#index.newest?.instant ?? 0);
     this.#number = (this.#number + 1) % 0x1_0000_0000;
-    const position = { instant, number: this.#number };
+    this.#written++;
     const row = encodeConflict(
       {
         instant,
@@ -230,16 +223,22 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       },
       limits.conflictValueBytesMax,
     );
-    const key = conflictKey(position);
-    const bytes = key.length + row.length;
-    this.#index.add({
-      ...position,
-      keyHash: keyHash(storageKey),
-      bytes,
-    });
-    this.#written++;
-    this.#unstored.set(position.number, row);
-    storage.append(key, row, durability, this, position.number);
+    return { instant, number: this.#number, row };
+  }
+
+  /** Stores an entry of this member or of another one. Storing an entry again changes nothing. */
+  store(storageKey: Bytes, entry: LedgerEntry, durability: Durability, stored?: () => void): void {
+    const { instant, number, row } = entry;
+    const key = conflictKey(entry);
+    const name = positionName(entry);
+    const onStored: StorageHandler["onStored"] = (tag, error) => {
+      this.onStored(tag, error);
+      this.#unstored.delete(name);
+      stored?.();
+    };
+    this.#index.add({ instant, number, keyHash: keyHash(storageKey), bytes: key.length + row.length });
+    this.#unstored.set(name, row);
+    this.#deps.storage.append(key, row, durability, { onStored, onRows: () => this.onRows() }, 0);
     if (this.#counted) this.#trim();
   }
 
@@ -260,7 +259,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
       }
       if (!isOld) this.#overflowed++;
       this.#index.removeOldest();
-      storage.append(conflictKey(oldest), null, "os", this, REMOVAL);
+      storage.append(conflictKey(oldest), null, "os", this, 0);
     }
     this.#reportOverflow();
   }
@@ -281,7 +280,7 @@ export class ConflictLedger extends Timer implements Reducer, StorageHandler {
   }
 }
 
-function positionName({ instant, number }: IndexedConflict): string {
+function positionName({ instant, number }: ConflictPosition): string {
   return `${instant} ${number}`;
 }
 

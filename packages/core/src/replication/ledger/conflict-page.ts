@@ -12,8 +12,8 @@ import type { IndexedConflict } from "./conflict-index.ts";
 import type { ConflictLedger } from "./conflict-ledger.ts";
 
 /**
- * A position in the merged conflict ledgers of all members, ordered by instant, member and number. A page
- * starts with the newest entry below the cursor.
+ * A position in the merged conflict ledgers of all members, ordered by instant and number. A page starts with
+ * the newest entry below the cursor.
  */
 export interface ConflictCursor {
   readonly instant: number;
@@ -122,7 +122,10 @@ export class ConflictPage implements StorageHandler {
   }
 }
 
-/** Converts a cluster-wide cursor to the position in this member's ledger below which to read. */
+/**
+ * Converts a cursor to the position in this member's ledger below which to read. Only 1.0.0-rc.3 sends the
+ * cursor of another member, because it orders the entries of one instant by their members.
+ */
 function localPosition(below: ConflictCursor | null, self: MemberId): ConflictPosition | null {
   if (below === null) return null;
   const { instant, member, number } = below;
