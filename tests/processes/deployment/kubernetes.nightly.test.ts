@@ -305,8 +305,6 @@ describe("the chart on three Kubernetes nodes", requirements, () => {
       kubectl create secret generic own-password --from-file password`);
     const variables = "cluster=kvorum release=kvorum-us namespace=kvorum domain=us.example.com";
     await shell(block("openssl req").replace(/.*\n.*/, variables));
-    for (const name of ["default", "copy"])
-      await shell(block("namespace set default").replace("default", name));
     write("us.yaml", block("join: kvorum"));
     const values = "tls.secret=kvorum-tls,passwordSecret=own-password,config.processes=2,zones={a,b,c}";
     await install(`kvorum-us ${CHART} -f test.yaml -f us.yaml --set '${values}'`);
