@@ -38,7 +38,35 @@ function races(code: CoreCode): string[] {
   });
 }
 
+/** Lets clients take and delete a lock in quick succession. Each holder must be counted by one delete. */
+function successions(code: CoreCode): string[] {
+  const cluster = new VirtualCluster({ policy: "siblings", code });
+  return Array.from({ length: 6 * DELETES.length }, (_, round) => {
+    const [key, remove = ""] = [`lock${round}`, DELETES[round % DELETES.length]];
+    cluster.ask(1, `SET ${key} 1 NX`);
+    const replies = cluster.askConcurrently(
+      Array.from({ length: 9 }, (_, at) => [
+        1 + ((round + at) % 5),
+        at % 3 === 1 ? `SET ${key} ${at} NX` : remove.replaceAll("@", key),
+        at * (1_000 + 50 * round),
+      ]),
+    );
+    const count = (wanted: unknown): number =>
+      replies.filter((reply) => (Array.isArray(reply) ? reply[0] : reply) === wanted).length;
+    const left = 1 + count("OK") - count(1);
+    return left === cluster.ask(2, `EXISTS ${key}`) ? [] : [`${remove} has not counted a value`];
+  }).flat();
+}
+
 testPlanted([
+  {
+    bug: "a DEL that finds no value writes a plain tombstone",
+    patches: [
+      patch("coordinator/write/writes.ts", "isCounted === true", "isCounted === true && live !== null"),
+    ],
+    run: successions,
+    problem: /has not counted a value/,
+  },
   {
     bug: "DEL is a plain write",
     patches: [patch("coordinator/write/writes.ts", "isCounted === true", "false")],

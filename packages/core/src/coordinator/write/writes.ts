@@ -294,7 +294,7 @@ export class Writes {
     // values in the conflict ledger, which this metadata lacks.
     const vectorEntries = record === null || versionCount(record) > 1 ? EMPTY_BYTES : contextOf(record);
     const found = { isLive: live !== null, vectorEntries };
-    if (live === null || !this.#triesPaxos(request, place, live)) {
+    if (!this.#triesPaxos(request, place, live)) {
       this.#coordinate(write, place, true, found);
       return;
     }
@@ -307,11 +307,14 @@ export class Writes {
     });
   }
 
-  /** Whether the delete of the `live` value of a key that is not global should go through Paxos first. */
+  /**
+   * Whether the delete of a key that is not global should go through Paxos first. That includes a key without
+   * a `live` value, because a plain tombstone could remove the next value although the reply has counted none.
+   */
   #triesPaxos(
     { namespace, w, isCounted }: PutRequest,
     { replicas, extra }: RequestPlacement,
-    live: Version,
+    live: Version | null,
   ): boolean {
     const { placement } = this.#deps;
     const isMajority =
@@ -319,7 +322,7 @@ export class Writes {
     if (!isMajority || placement.hasGlobalKeys(namespace)) return false;
     // Another region decides only during an upgrade from 1.0.0-rc.3. It may have changed its conditional
     // write since, and a plain delete would leave those later versions alive.
-    return placement.decidesHere(namespace) ? isCounted === true : live.dot.member === CAS_MEMBER;
+    return placement.decidesHere(namespace) ? isCounted === true : live?.dot.member === CAS_MEMBER;
   }
 
   /** The record with which a delete of a batch is stored. Null if the delete has no timestamp yet. */
