@@ -308,11 +308,8 @@ describe("a cluster that began in one region", NEEDS, () => {
   test("lets the user of the connect guide take a lock in the new region", async () => {
     await machines.output(blockWith(folder, ["guides/connect.md"], "user set shop"));
     const password = await follow("cat shop.password");
-    await untilReply(
-      "us",
-      `--user shop --pass ${password} --no-auth-warning set lock:shop ann nx get`,
-      "ann",
-    );
+    const lock = `--user shop --pass ${password} --no-auth-warning set lock:shop ann nx get`;
+    await soon(async () => expect(await redis("us", lock)).toBe("ann"));
   });
 
   test("survives the loss of its first region, which then recovers", async () => {

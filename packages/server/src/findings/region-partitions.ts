@@ -157,7 +157,7 @@ export function decidedText(namespaces: readonly Namespace[]): string {
   ].join(", and ");
 }
 
-export function namespacesText(namespaces: readonly Namespace[]): string {
+function namespacesText(namespaces: readonly Namespace[]): string {
   return `${namespaces.length === 1 ? "namespace" : "namespaces"} ${namespaces.map(({ name }) => name).join(", ")}`;
 }
 
