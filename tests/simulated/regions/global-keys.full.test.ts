@@ -4,18 +4,12 @@
  */
 import { describe } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
-import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
+import { BUGS } from "./planted-bugs.fixture.ts";
 import { ASIA, EU, Regions, US } from "./regions.fixture.ts";
 
 const GLOBAL = /^-QUORUM the key is global/;
-const KEYS = "algorithms/version/global-keys.ts";
-const NEVER_GLOBAL = patch(
-  KEYS,
-  "if (record === null || extensionLength(record) === 0) return false;",
-  "if (true) return false;",
-);
 
 function renewedLock(c: Regions): void {
   c.expect(US, "SET lock us NX PX 8000", "OK");
@@ -33,6 +27,7 @@ function renewedLock(c: Regions): void {
   ])
     c.expect(US + 2, write, GLOBAL);
   c.expect(US, "GET hits", "1");
+  c.expect(US, "INCR hits ; TTL hits", -1);
   c.sim.pass(6_000);
   c.expect(EU, "SET lock eu NX", "OK");
   c.heal();
@@ -101,6 +96,18 @@ function cartAfterCondition(c: Regions, isLww: boolean): void {
   c.ask(US, `KV.PUT cart both CONTEXT ${c.contextOf(US, "cart")}`);
   c.settle();
   c.check("the merged cart", c.siblings(EU, "cart"), ["both"]);
+}
+
+/** A client brings its context from a region whose plain write has not reached the others yet. */
+function contextOfIsolatedRegion(c: Regions): void {
+  const far = c.members - 2;
+  c.isolate(far);
+  c.ask(EU, "KV.PUT cart empty IFABSENT");
+  c.expect(far, "SET cart apples", "OK");
+  c.ask(EU, `KV.PUT cart pears CONTEXT ${c.contextOf(far, "cart")}`);
+  c.expect(EU, "DEL cart", 1);
+  c.heal();
+  c.expectEverywhere("GET cart", null);
 }
 
 /** The last region is cut off before the first conditional writes, so the keys are still plain there. */
@@ -234,72 +241,77 @@ describe.each<VirtualClusterOptions>([
       schedule(cluster, isLww);
       return cluster.problems;
     };
-  const hidesNothing = [
-    patch("algorithms/version/record.ts", "live.findLast(isGlobalVersion) ?? ", ""),
-    patch("algorithms/version/last-writer.ts", " || isLiveVersion(last, nowMs)", ""),
-  ];
   const late = on(latePlainWrites);
   testPlanted([
-    { bug: "a plain write renews a lock", patches: [NEVER_GLOBAL], run: on(renewedLock), problem: /PEXPIRE/ },
+    {
+      bug: "a plain write renews a lock",
+      patches: BUGS.neverGlobal,
+      run: on(renewedLock),
+      problem: /PEXPIRE/,
+    },
     {
       bug: "a SET of a counter is lost",
-      patches: [NEVER_GLOBAL],
+      patches: BUGS.neverGlobal,
       run: on(setBesideIncrements),
       problem: /GET hits/,
     },
     {
       bug: "an expired value makes its key plain",
-      patches: [patch(KEYS, '(kind === "value" || expiryMs !== 0)', 'kind === "value" && expiryMs === 0')],
+      patches: BUGS.expiredIsPlain,
       run: on(expiredCopy),
       problem: /GET lock/,
     },
     {
       bug: "a context frees a lock",
-      patches: [patch(KEYS, "return !isDeleted && ", "return false && ")],
+      patches: BUGS.contextFreesLock,
       run: on(contextsOfLock),
       problem: /KV.DEL other/,
     },
     {
       bug: "a write of a global key drops the siblings that it has not seen",
-      patches: [
-        patch("coordinator/cas/evaluate.ts", "hasContext(request) && rules.policy.hasPlainWrites", "false"),
-      ],
+      patches: BUGS.dropsSiblings,
       run: on(cartAfterCondition),
       problem: /the siblings|the ledger/,
     },
     {
+      bug: "a write of a global key leaves a plain value that its client has seen",
+      patches: BUGS.forgetsContext,
+      run: on(contextOfIsolatedRegion),
+      problem: /GET cart/,
+    },
+    {
       bug: "a later plain value hides a lock",
-      patches: hidesNothing,
+      patches: BUGS.hidesNothing,
       run: late,
       problem: /MGET id token lock/,
     },
     {
       bug: "a plain TTL update reaches a counter",
-      patches: [patch("coordinator/cas/evaluate.ts", "keepsTtl && !isFirstGlobal", "keepsTtl")],
+      patches: BUGS.keepsTtlOrigin,
       run: late,
       problem: /INCR id/,
     },
     {
       bug: "a write on fallbacks hides a lock",
-      patches: hidesNothing,
+      patches: BUGS.hidesNothing,
       run: on(minorityOfRegion, { members: 5 * (options.regions ?? 1) }),
       problem: /stolen/,
     },
     {
       bug: "a conditional write misses the plain writes of its client",
-      patches: [patch("coordinator/cas/conditional-route.ts", "if (isLocal || ", "if (true || ")],
+      patches: BUGS.carriesNothing,
       run: on(ownWrites),
       problem: /DECR/,
     },
     {
       bug: "a deleted key stays global",
-      patches: [patch(KEYS, ' && (kind === "value" || expiryMs !== 0)', "")],
+      patches: BUGS.staysGlobal,
       run: on(plainKeysStayPlain),
       problem: /SET h/,
     },
     {
       bug: "a command on several keys stops at a global one",
-      patches: [patch("coordinator/read/global-key-refusal.ts", "if (isGlobal) ", "if (false) ")],
+      patches: BUGS.stopsHalfway,
       run: on(refusedAsWhole),
       problem: /MGET/,
     },
@@ -309,15 +321,13 @@ describe.each<VirtualClusterOptions>([
       testPlanted([
         {
           bug: "a plain write of the proposer's region overtakes a lock",
-          patches: [
-            patch("coordinator/cas/batch-rules.ts", "return ALL_REGIONS;", "return topology.region;"),
-          ],
+          patches: BUGS.overtakesLock,
           run: on(deleteInProposersRegion),
           problem: /asia NX/,
         },
         {
           bug: "a serial read of a plain value needs no round",
-          patches: [patch(KEYS, "some(({ base }) => base === undefined)", "some(() => false)")],
+          patches: BUGS.skipsRound,
           run: on(unfinishedIncrement),
           problem: /INCR hits/,
         },

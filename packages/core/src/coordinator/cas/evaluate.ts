@@ -40,7 +40,13 @@ import {
   isMergeRecord,
 } from "../../algorithms/version/record.ts";
 import { updateTtl } from "../../algorithms/version/ttl.ts";
-import { isAsSeen, seenOf, seenWithin } from "../../algorithms/version/seen-context.ts";
+import {
+  type SeenContext,
+  isAsSeen,
+  isPlausible,
+  seenOf,
+  seenWithin,
+} from "../../algorithms/version/seen-context.ts";
 import type { ForwardedConditional } from "../../wire/conditional.ts";
 import { FREES_NOTHING } from "../operation/disk-space.ts";
 import type { Refusal } from "../operation/request-checks.ts";
@@ -174,10 +180,20 @@ function changeValue(input: Input): ConditionalEvaluation | null {
   const written =
     seen === null
       ? writeOver(record, EMPTY_BYTES, version, rules.nowMs)
-      : writeWith(record, seenWithin(seen, contextOf(record)), version, rules.nowMs);
+      : writeWith(record, supersededBy(seen, record, clock), version, rules.nowMs);
   if (written === null) return refused(input, { code: "CORRUPT", text: "" });
   const limitError = written.limitError(rules.limits);
   return limitError === null ? changed(input, applied, written) : refused(input, limitError, costUs);
+}
+
+/**
+ * The part of a client's context that its write, which has `clock`, may cover. That includes plain versions
+ * that have not arrived here, unless their entries could be invented, but never an unknown conditional write.
+ */
+function supersededBy(seen: SeenContext, record: Bytes | null, clock: number): SeenContext {
+  const known = contextOf(record);
+  const isCredible = isPlausible(known, seen, clock - 1);
+  return seenWithin(seen, known, (member) => member === CAS_MEMBER || !isCredible);
 }
 
 /**

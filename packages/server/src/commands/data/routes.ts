@@ -15,6 +15,7 @@ import { fillRead } from "../session/calls.ts";
 import { type Command, command } from "../session/command.ts";
 import { runProgram } from "../session/conditional-call.ts";
 import type { GetReply } from "../session/reply-slot.ts";
+import { namespaceOf } from "../session/session.ts";
 import { plainWriteOf, usesPaxos } from "./plain-writes.ts";
 import { readSeveral, replyWith } from "./several-reads.ts";
 
@@ -27,6 +28,7 @@ type Route = Pick<Command, "run"> & Partial<Command>;
 /**
  * Lets changes of the expiry, and reads with a short reply, run as programs behind a conditional write. Rate
  * limiters pipeline INCR, EXPIRE and TTL, and each would otherwise wait for the fsyncs of the one before.
+ * With global keys a read waits instead, because it must be answered even if the write cannot be decided.
  */
 function withFollowing(found: KeyCommand, route: Route): Route {
   const isShortRead = found.effect === "read" && !found.carriesValues && found.firstKey === 1;
@@ -36,7 +38,10 @@ function withFollowing(found: KeyCommand, route: Route): Route {
   return {
     ...route,
     mayFollow: (session) =>
-      session.defaults.r === QUORUM && session.transaction.watched === null && usesPaxos(session),
+      session.defaults.r === QUORUM &&
+      session.transaction.watched === null &&
+      usesPaxos(session) &&
+      (changesExpiry || namespaceOf(session)?.hasGlobalKeys !== true),
     run: (session, slot, args) =>
       (slot.access === "conditional" ? conditional : route.run)(session, slot, args),
   };
