@@ -86,21 +86,31 @@ export class CommandChecker {
         STEPS_MAX,
       );
       if (verdict === "linearizable") return [];
-      const beganUs = Math.min(...operations.map(({ invokedUs }) => invokedUs));
-      const ms = (us: number): string => ((us - beganUs) / 1000).toFixed(3);
-      const lines = operations
-        .toSorted((a, b) => a.invokedUs - b.invokedUs)
-        .map((each) => {
-          const mark = each === unplaced?.action.operation ? "    <- no order explains this" : "";
-          return `  ${ms(each.invokedUs)} to ${ms(each.endedUs)} ms, member ${each.member}: ${describe(each)}${mark}`;
-        });
-      return [[`${key} is ${verdict}:`, ...lines].join("\n")];
+      return [historyText(`${key} is ${verdict}`, operations, unplaced?.action.operation)];
     });
   }
 }
 
+/** Lists a history under a `title`, and marks the operation that a checker could not place. */
+export function historyText<Operation extends CommandOperation>(
+  title: string,
+  operations: readonly Operation[],
+  unplaced?: Operation,
+  placeOf = ({ member }: Operation): string => `member ${member}`,
+): string {
+  const beganUs = Math.min(...operations.map(({ invokedUs }) => invokedUs));
+  const ms = (us: number): string => ((us - beganUs) / 1000).toFixed(3);
+  const lines = operations
+    .toSorted((a, b) => a.invokedUs - b.invokedUs)
+    .map((each) => {
+      const mark = each === unplaced ? "    <- no order explains this" : "";
+      return `  ${ms(each.invokedUs)} to ${ms(each.endedUs)} ms, ${placeOf(each)}: ${describe(each)}${mark}`;
+    });
+  return [`${title}:`, ...lines].join("\n");
+}
+
 function describe({ call, reply }: CommandOperation): string {
-  return `${wordsOf(call, "k", 0).join(" ")} -> ${reply}`.replaceAll(/v{100,}/g, "v…");
+  return `${wordsOf({ ...call, context: "c" }, "k", 0).join(" ")} -> ${reply}`.replaceAll(/v{100,}/g, "v…");
 }
 
 function timed(operations: readonly CommandOperation[], isStrict: boolean) {

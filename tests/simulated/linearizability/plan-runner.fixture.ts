@@ -3,7 +3,8 @@
  * saw.
  */
 import type { Batch, Client, CommandPlan } from "./plans.fixture.ts";
-import { type Call, EXPIRING, commandsOf, meaningOf } from "../../fixtures/samples.fixture.ts";
+import { type Call, EXPIRING, commandsOf, field, meaningOf } from "../../fixtures/samples.fixture.ts";
+import { readReply } from "../../fixtures/raw-replies.fixture.ts";
 import type { TestConnection, TestTarget } from "../../fixtures/test-connection.fixture.ts";
 
 export interface CommandOperation {
@@ -20,6 +21,8 @@ export interface CommandOperation {
   readonly endedUs: number;
   /** The reply, normalized by `meaningOf`. */
   readonly reply: string;
+  /** The context token in the reply to a read, if it has one. */
+  readonly context?: string | undefined;
 }
 
 export interface CommandHistory {
@@ -36,7 +39,14 @@ function inTurn([first, ...rest]: readonly Task[], done: () => void): void {
 
 function together(tasks: readonly Task[], done: () => void): void {
   let left = tasks.length;
+  if (left === 0) done();
   for (const task of tasks) task(() => void (--left === 0 && done()));
+}
+
+function contextIn({ sample }: Call, reply: string): string | undefined {
+  const hasOne = sample.command.name === "kv.get" && !reply.startsWith("-");
+  const context = hasOne ? field(readReply(reply), "context") : undefined;
+  return typeof context === "string" ? context : undefined;
 }
 
 export class PlanRunner {
@@ -50,23 +60,28 @@ export class PlanRunner {
     this.#target = target;
   }
 
-  /** Executes each plan on a fresh key, with up to `concurrency` plans running concurrently. */
+  /**
+   * Executes the plans, up to `concurrency` at a time. Each continues the history at its index in `earlier`,
+   * or else gets a fresh key.
+   */
   play(
     plans: readonly CommandPlan[],
     concurrency: number,
     done: (histories: CommandHistory[]) => void,
+    earlier: readonly CommandHistory[] = [],
   ): void {
     const histories: CommandHistory[] = [];
     const lane: Task = (ended) => {
       const plan = plans[histories.length];
       if (plan === undefined) return ended();
-      const history = { key: `law-${this.#keys++}`, operations: [] };
+      const { key = `law-${this.#keys++}`, operations = [] } = earlier[histories.length] ?? {};
+      const history = { key, operations: [...operations] };
       histories.push(history);
       const phases = plan.map(
         (clients): Task =>
           (next) =>
             together(
-              clients.map((client, index) => this.#client(client, index, history.key, history.operations)),
+              clients.map((client, index) => this.#client(client, index, key, history.operations)),
               next,
             ),
       );
@@ -79,7 +94,9 @@ export class PlanRunner {
     const target = this.#target;
     const idle = this.#idle.get(member) ?? [];
     this.#idle.set(member, idle);
-    const send = (line: TestConnection, { calls }: Batch, next: () => void): void => {
+    const send = (line: TestConnection, planned: Batch, next: () => void): void => {
+      const { context } = operations.findLast((each) => each.context !== undefined) ?? {};
+      const calls = planned.calls.map((call) => (context === undefined ? call : { ...call, context }));
       const batch = this.#batches++;
       const [invokedUs, wallMs] = [target.nowUs(), target.wallMs()];
       const commands = calls.map((call) => commandsOf(call, key, wallMs));
@@ -92,7 +109,8 @@ export class PlanRunner {
         const call = calls[index];
         if (call === undefined) return;
         const reply = meaningOf(call.sample, text, wallMs);
-        operations.push({ call, member, client, batch, invokedUs, endedUs: target.nowUs(), reply });
+        const times = { invokedUs, endedUs: target.nowUs() };
+        operations.push({ call, member, client, batch, ...times, reply, context: contextIn(call, text) });
         // Continue at least 1 µs later, so that the next operation starts strictly after this one has ended.
         if (index === calls.length - 1) target.after(call.sample === EXPIRING ? target.expiryUs : 1, next);
       });

@@ -35,10 +35,16 @@ export interface Step {
   readonly state: KeyState;
 }
 
+export const ALLOW_SEVERAL_KEYS = "KV.ADMIN SET-NAMESPACE default MULTI-KEY batch";
+
 export class ReferenceModel {
   readonly #cluster = new VirtualCluster({ seed: 1, members: 1, syncUs: 1 });
   readonly #line: TestConnection = this.#cluster.connect(1);
   readonly #steps = new Map<string, Step>();
+
+  constructor() {
+    this.#cluster.ask(1, ALLOW_SEVERAL_KEYS);
+  }
 
   step(state: KeyState, call: Call): Step {
     const name = JSON.stringify([state, wordsOf(call, "", 0)]);

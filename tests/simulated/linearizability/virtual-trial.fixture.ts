@@ -55,5 +55,5 @@ export function violationsOf(
 /** Asserts that there are no violations. The failure message shows the five shortest in full. */
 export function expectNone(violations: readonly string[]): void {
   const shortest = violations.toSorted((a, b) => a.length - b.length).slice(0, 5);
-  expect(violations.length, `histories that are not linearizable:\n${shortest.join("\n")}\n`).toBe(0);
+  expect(violations.length, `histories that break the rules:\n${shortest.join("\n")}\n`).toBe(0);
 }
