@@ -37,7 +37,13 @@ function rebuilding({ policy = "siblings", regions, deciders, isAutomatic }: Arc
     };
     const listed = regions === undefined ? null : namesOf(regions);
     const source = {
-      ...{ id: 1, name: "default", policy, firstPolicy: policy, n: 1, allowsBatches: false, database: 0 },
+      id: 1,
+      name: "default",
+      policy,
+      firstPolicy: policy,
+      n: 1,
+      allowsBatches: false,
+      database: 0,
       isBound: listed !== null,
       absentSince: null,
       placement: {

@@ -12,9 +12,10 @@ function quickRestart(c: Regions): void {
   c.restart([EU]);
 }
 
+/** The members that write are not restarted, but would adopt the clock of this one. */
 function powerCut(c: Regions): void {
-  for (const id of [1, 2]) c.sim.member(id).powerCut();
-  c.restart([1, 2]);
+  c.sim.member(EU + 2).powerCut();
+  c.restart([EU + 2]);
 }
 
 function crashLoop(c: Regions): void {
@@ -54,7 +55,7 @@ describe.each(["merge", "lww"] as const)("%s", (policy) => {
   const problem = /GET deleted/;
   testPlanted([
     { bug: "a member starts at once after a kill", patches: NO_WAIT, run: after(quickRestart), problem },
-    { bug: "two members start at once after a power cut", patches: NO_WAIT, run: after(powerCut), problem },
+    { bug: "a neighbor starts at once after a power cut", patches: NO_WAIT, run: after(powerCut), problem },
     { bug: "a member starts at once in a crash loop", patches: NO_WAIT, run: after(crashLoop), problem },
     {
       bug: "a member waits only for its reserve after its clock was corrected",

@@ -7,7 +7,7 @@ import { askForReport } from "../replication/calls/reports.ts";
 import { readRecords } from "../backup/changes/export-page.ts";
 import { readJournal } from "../backup/changes/journal-call.ts";
 import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
-import { storeConflict } from "../replication/ledger/store-conflict.ts";
+import { storeConflict } from "../coordinator/cas/store-conflict.ts";
 import { freeExpired } from "../repair/tombstone-gc/expired-server.ts";
 import { gcPrepare, purge } from "../repair/tombstone-gc/gc-calls.ts";
 import { getGcHistory } from "../repair/tombstone-gc/gc-history-call.ts";

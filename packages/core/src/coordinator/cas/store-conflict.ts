@@ -7,10 +7,10 @@ import type { KeyPlacement } from "../../cluster/topology/key-placement.ts";
 import { decodeConflict } from "../../storage/conflict-row.ts";
 import { recordKey } from "../../storage/keyspace.ts";
 import { bytes, fields, u32 } from "../../wire/codec.ts";
-import { defineCall } from "../calls/call.ts";
-import type { Storable } from "../replica/record-merge.ts";
-import type { ConflictLedger } from "./conflict-ledger.ts";
-import type { ConflictRow } from "./conflict-page.ts";
+import { defineCall } from "../../replication/calls/call.ts";
+import type { Storable } from "../../replication/replica/record-merge.ts";
+import type { ConflictLedger } from "../../replication/ledger/conflict-ledger.ts";
+import type { ConflictRow } from "../../replication/ledger/conflict-page.ts";
 
 export interface StoreConflictDeps {
   readonly clock: HybridClock;
