@@ -19,7 +19,7 @@ import (
 )
 
 func main() {
-	isStrict := flag.Bool("strict", false, "make no exceptions for plain reads and DEL")
+	isStrict := flag.Bool("strict", false, "make no exceptions for plain reads")
 	timeout := flag.Duration("timeout", time.Minute, "the limit of the search for one key")
 	flag.Parse()
 	file, err := os.Open(flag.Arg(0))

@@ -1,5 +1,5 @@
 // Turns the history of a key into operations and a model for porcupine. The exceptions to linearizability that
-// docs/concepts/guarantees.md states are all in `relax`.
+// docs/concepts/guarantees.md states are in `relax`, except for stale replies in other regions, which clients mark.
 
 package main
 
@@ -13,14 +13,15 @@ import (
 
 // A request is `Request` of ../src/linearizability/history.ts, which describes the fields.
 type request struct {
-	Client   int
-	Member   int
-	Form     string
-	Commands [][]string
-	Replies  []string
-	Watch    int
-	CallUs   int64
-	ReturnUs int64
+	Client     int
+	Member     int
+	Form       string
+	Commands   [][]string
+	Replies    []string
+	Watch      int
+	MayBeStale bool
+	CallUs     int64
+	ReturnUs   int64
 }
 
 // The return time of a request with an unknown outcome. It may take effect at any time after its call, or never, which is
@@ -81,31 +82,26 @@ func step(s state, r request) (states []any) {
 	return states
 }
 
-// operationsOf gives each request the interval between its call and its return.
+// operationsOf gives each request the interval between its call and its return. One that may be stale can see any earlier
+// state.
 func operationsOf(requests []request) (operations []porcupine.Operation) {
 	for _, r := range requests {
 		if r.ReturnUs == 0 {
 			r.ReturnUs = never
+		}
+		if r.MayBeStale {
+			r.CallUs = 0
 		}
 		operations = append(operations, porcupine.Operation{ClientId: r.Client, Input: r, Call: r.CallUs, Return: r.ReturnUs})
 	}
 	return operations
 }
 
-// relax applies kvorum's two exceptions:
-//   - The reply of a plain DEL comes from a plain read, so it becomes an EXISTS plus a DEL without a reply.
-//   - A plain read must see the writes that were acknowledged before it began, and may see or miss those in flight. So its
-//     interval reaches from the last such acknowledgment to the end of the last write that overlaps it.
-func relax(strict []porcupine.Operation) (operations []porcupine.Operation) {
-	for _, operation := range strict {
-		if r := operation.Input.(request); r.isPlain("DEL") && r.Replies != nil {
-			read, exists := operation, r
-			exists.Commands, r.Replies = [][]string{{"EXISTS"}}, nil
-			read.Input, operation.Input = exists, r
-			operations = append(operations, read)
-		}
-		operations = append(operations, operation)
-	}
+// relax applies kvorum's exception for plain reads, which must see the writes that were acknowledged before they began, and
+// may see or miss those in flight. So a read's interval reaches from the last such acknowledgment to the end of the last write
+// that overlaps it.
+func relax(strict []porcupine.Operation) []porcupine.Operation {
+	operations := append([]porcupine.Operation(nil), strict...)
 	for i, read := range operations {
 		if !read.Input.(request).isPlainRead() {
 			continue
@@ -127,12 +123,7 @@ func relax(strict []porcupine.Operation) (operations []porcupine.Operation) {
 	return operations
 }
 
-var reads = map[string]bool{"GET": true, "EXISTS": true, "TTL": true, "HGETALL": true, "SMEMBERS": true}
-
-// isPlain tells whether the request is this command alone, on a connection that does not watch the key.
-func (r request) isPlain(name string) bool {
-	return r.Form == "command" && r.Watch == 0 && r.Commands[0][0] == name
-}
+var reads = map[string]bool{"GET": true, "TTL": true, "HGETALL": true, "SMEMBERS": true}
 
 func (r request) isPlainRead() bool { return r.Form == "command" && r.Watch == 0 && !r.mayWrite() }
 

@@ -52,8 +52,6 @@ func run(e entry, command []string) []result {
 
 func runDeterministic(e entry, name string, args []string) (entry, string) {
 	switch name {
-	case "EXISTS":
-		return e, bit(e.exists())
 	case "GET":
 		return e, e.valueOrNil()
 	case "HGETALL", "SMEMBERS":

@@ -7,20 +7,16 @@ import { codeOf, SLACK_MS } from "../processes/process-call.ts";
 import type { RealClock } from "../processes/real-clock.ts";
 import { ErrorReply, NotSent, type Wire } from "../processes/wire.ts";
 import { between, oneIn } from "../environment/draws.ts";
-import { drawCommand, drawRead, isReply, READ_ALL, replyText } from "./commands.ts";
+import { commandOf, drawCommand, drawRead, isReply, READ_ALL, replyText } from "./commands.ts";
+import { mayDelete, setsPlainly, writesPlainly } from "./global-key.ts";
 import type { Command, RecordedRequest } from "./history.ts";
-import type { Key } from "./keys.ts";
+import { isInFirstStage, type Key } from "./keys.ts";
 
 /** Runs the commands that it is given as JSON, and returns their replies. */
 const SCRIPT = `local replies = {}
 for i, command in ipairs(cjson.decode(ARGV[1])) do replies[i] = redis.pcall(command[1], KEYS[1], unpack(command, 2)) end
 return replies`;
 
-/**
- * How long a client waits for a reply. The timeout is usually short, so that one paused member does not block
- * all clients.
- */
-const REPLY_TIMEOUT_MS = 1_000;
 const LONG_TIMEOUT_ONE_IN = 20;
 /** Sometimes a client hangs up immediately, so that there are unknown outcomes without faults too. */
 const HANG_UP_ONE_IN = 300;
@@ -28,11 +24,18 @@ const HANG_UP_ONE_IN = 300;
 export interface ClientDeps {
   readonly wire: Wire;
   readonly clock: RealClock;
+  /** How long a client usually waits for a reply. */
+  readonly replyTimeoutMs: number;
+  /** A member's region, if the namespace has global keys. Otherwise null. */
+  readonly regionOf: ((member: MemberId) => number) | null;
   /** Receives how each request ended, such as `ok` or `unknown TIMEOUT`. */
   readonly onEnded: (ending: string) => void;
 }
 
-type PlannedRequest = Pick<RecordedRequest, "member" | "form" | "commands" | "watch">;
+interface PlannedRequest extends Pick<RecordedRequest, "member" | "form" | "commands" | "watch"> {
+  /** Marks a `SET … NX` that is answered only when all replicas in the member's region have the value. */
+  readonly fillsRegion?: boolean;
+}
 
 export class RedisTestClient {
   readonly #id: number;
@@ -48,10 +51,14 @@ export class RedisTestClient {
   /** Sends a command, a transaction or a script. Returns whether it was answered. */
   async sendRandom(key: Key, member: MemberId): Promise<boolean> {
     const random = this.#random;
-    const draw = (count: number): Command[] =>
-      Array.from({ length: count }, () => drawCommand(random, key.mix, ++key.drawn));
-    const send = (form: PlannedRequest["form"], commands: readonly Command[]): Promise<boolean> =>
-      this.#request(key, { member, form, commands, watch: 0 });
+    const region = this.#deps.regionOf?.(member);
+    const maySet = region === undefined || (isInFirstStage(key) && key.global.seenIn.has(region));
+    if (!maySet && isInFirstStage(key) && oneIn(random, 2)) return this.#fillRegion(key, member, region);
+    const draw = (count: number): Command[] => Array.from({ length: count }, () => this.#draw(key));
+    const send = (form: PlannedRequest["form"], commands: readonly Command[]): Promise<boolean> => {
+      const plan = { member, form, commands, watch: 0 };
+      return this.#request(key, maySet || !setsPlainly(plan) ? plan : { ...plan, form: "script" });
+    };
     const percent = between(random, 1, 100);
     if (percent <= 60) return send("command", draw(1));
     if (percent <= 68) return send("transaction", draw(between(random, 1, 3)));
@@ -62,6 +69,29 @@ export class RedisTestClient {
 
   readAll(key: Key, member: MemberId): Promise<boolean> {
     return this.#request(key, { member, form: "transaction", commands: READ_ALL, watch: 0 });
+  }
+
+  #draw(key: Key): Command {
+    const command = drawCommand(this.#random, key.mix, ++key.drawn);
+    const mustStay = this.#deps.regionOf !== null && (isInFirstStage(key) || key.global.openSets > 0);
+    return mustStay && mayDelete(command) ? commandOf("SET #", this.#random, key.drawn) : command;
+  }
+
+  /**
+   * An ordinary reply would not prove that the region has the value, because a region without a majority
+   * stores it later.
+   */
+  async #fillRegion(key: Key, member: MemberId, region: number): Promise<boolean> {
+    const commands = [commandOf("SET # NX", this.#random, ++key.drawn)];
+    const isAnswered = await this.#request(key, {
+      member,
+      form: "command",
+      commands,
+      watch: 0,
+      fillsRegion: true,
+    });
+    if (isAnswered) key.global.seenIn.add(region);
+    return isAnswered;
   }
 
   /**
@@ -82,22 +112,28 @@ export class RedisTestClient {
   }
 
   async #request(key: Key, plan: PlannedRequest): Promise<boolean> {
-    const { clock, onEnded } = this.#deps;
+    const { clock, onEnded, regionOf } = this.#deps;
     const { form, commands } = plan;
     const request = { ...plan, client: this.#id, callUs: clock.nowUs };
-    key.open++;
-    const reply = await this.#exchange(plan.member, wordsOf(key.key, plan));
+    const isStale = regionOf && key.global.onSent(plan, regionOf(plan.member));
+    const count = (change: number): void => {
+      key.open += change;
+      if (setsPlainly(plan)) key.global.openSets += change;
+    };
+    count(1);
+    const received = await this.#exchange(plan.member, wordsOf(key.key, plan));
+    const reply = plan.fillsRegion === true ? asReplyOfSet(received) : received;
     if (reply instanceof Error && !isReply(reply)) {
       const code = reply instanceof ErrorReply ? codeOf(reply.message.split(" ", 1)[0] ?? "") : null;
       const isDefinite = reply instanceof NotSent || (code !== null && OUTCOMES[code].definite);
       onEnded(
         `${isDefinite ? "failed" : "unknown"} ${code ?? (reply instanceof NotSent ? "REFUSED" : "LOST")}`,
       );
-      if (isDefinite || form === "watch") key.open--;
+      if (isDefinite || form === "watch") count(-1);
       else key.requests.push({ ...request, replies: null, returnUs: null });
       return false;
     }
-    key.open--;
+    count(-1);
     // EXEC may answer nil even if the key has not changed, so that is a definite failure like any other.
     if (form === "transaction" && plan.watch !== 0 && reply === null) {
       onEnded("failed EXEC");
@@ -105,18 +141,25 @@ export class RedisTestClient {
     }
     const list: readonly unknown[] = form !== "command" && Array.isArray(reply) ? reply : [reply];
     const replies = commands.map((command, at) => replyText(command, list[at]));
-    key.requests.push({ ...request, replies, returnUs: clock.nowUs });
-    onEnded(`ok ${form}`);
+    const mayBeStale = isStale?.(replies) === true;
+    key.requests.push({ ...request, replies, mayBeStale, returnUs: clock.nowUs });
+    if (mayBeStale) onEnded("ok local");
+    else
+      onEnded(
+        regionOf !== null && writesPlainly(plan)
+          ? `ok global ${form === "command" ? commands[0]?.[0] : form}`
+          : `ok ${form}`,
+      );
     return true;
   }
 
   /** Sends the commands in one pipeline. Resolves to the last reply, or to an error. */
   #exchange(member: MemberId, pipeline: readonly Command[]): Promise<unknown> {
-    const { wire } = this.#deps;
+    const { wire, replyTimeoutMs } = this.#deps;
     const replies = pipeline.map((words) =>
       (wire.send(this.#id, member, words) ?? Promise.reject(new NotSent())).catch((error: unknown) => error),
     );
-    const usualMs = oneIn(this.#random, LONG_TIMEOUT_ONE_IN) ? SLACK_MS : REPLY_TIMEOUT_MS;
+    const usualMs = oneIn(this.#random, LONG_TIMEOUT_ONE_IN) ? SLACK_MS : replyTimeoutMs;
     return new Promise((resolve) => {
       const giveUp = (): void => {
         wire.hangUp(this.#id, member);
@@ -131,7 +174,14 @@ export class RedisTestClient {
   }
 }
 
-function wordsOf(key: string, { form, commands }: PlannedRequest): Command[] {
+/** Translates the reply of `KV.PUT … IFABSENT` into that of `SET … NX`. */
+function asReplyOfSet(reply: unknown): unknown {
+  if (!(reply instanceof Error)) return Buffer.from("OK");
+  return reply instanceof ErrorReply && reply.message.startsWith("CONDITION") ? null : reply;
+}
+
+function wordsOf(key: string, { form, commands, fillsRegion }: PlannedRequest): Command[] {
+  if (fillsRegion === true) return [["KV.PUT", key, commands[0]?.[1] ?? "", "IFABSENT", "W", "all"]];
   const keyed = commands.map(([name, ...args]): Command => [name, key, ...args]);
   switch (form) {
     case "command":

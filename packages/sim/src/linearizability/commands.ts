@@ -49,12 +49,21 @@ export function drawMix(random: Prng): Mix {
  * Draws a command whose arguments are made from `unique`, so that a reply shows which writes came before it.
  */
 export function drawCommand(random: Prng, mix: Mix, unique: number): Command {
-  const [name = "", ...args] = pick<string>(random, MIXES[mix])
+  return commandOf(pick<string>(random, MIXES[mix]), random, unique);
+}
+
+export function commandOf(template: string, random: Prng, unique: number): Command {
+  const [name = "", ...args] = template
     .replace("#", String(unique * 1_001))
     .replace("@", String(unique * TTL_UNIT))
     .replace("?", pick(random, ["a", "b", "c"]))
     .split(" ");
   return [name, ...args];
+}
+
+/** Whether a key of this kind gets SETs. */
+export function hasOverwrites(mix: Mix): boolean {
+  return MIXES[mix].some((template) => template === "SET #");
 }
 
 /** Draws a read that suits the key. */

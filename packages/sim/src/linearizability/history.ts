@@ -19,6 +19,8 @@ export interface RecordedRequest {
    * Otherwise 0.
    */
   readonly watch: number;
+  /** Whether the replies may come from an earlier state of the key. Such a request has changed nothing. */
+  readonly mayBeStale?: boolean;
   readonly callUs: number;
   /** Null if the outcome is unknown. */
   readonly returnUs: number | null;

@@ -5,7 +5,8 @@
  */
 import type { Prng } from "@kvorum/core";
 import { between, oneIn } from "../environment/draws.ts";
-import { drawMix, type Mix } from "./commands.ts";
+import { drawMix, hasOverwrites, type Mix } from "./commands.ts";
+import { GlobalKey } from "./global-key.ts";
 import type { KeyHistory } from "./history.ts";
 
 /** Clients contend for the hot keys. The cold ones last long enough to see several faults. */
@@ -14,6 +15,7 @@ const COLD = 20;
 const COLD_ONE_IN = 8;
 /** The model supports at most 63 WATCHes per key. */
 const USES_MAX = 50;
+const FIRST_STAGE_USES = 30;
 const OPEN_MAX = 6;
 
 export interface Key extends KeyHistory {
@@ -26,6 +28,13 @@ export interface Key extends KeyHistory {
   open: number;
   /** The number of commands drawn for this key. */
   drawn: number;
+  /** Used only in a namespace with global keys. */
+  readonly global: GlobalKey;
+}
+
+/** See `global-key.ts` for the stages. */
+export function isInFirstStage({ mix, uses }: Key): boolean {
+  return hasOverwrites(mix) && uses <= FIRST_STAGE_USES;
 }
 
 export class KeyPool {
@@ -40,7 +49,8 @@ export class KeyPool {
     if (key === undefined || key.uses === USES_MAX || key.open >= OPEN_MAX) {
       const mix = drawMix(random);
       const index = this.all.length;
-      key = { key: `${mix}-${index + 1}`, index, requests: [], mix, uses: 0, open: 0, drawn: 0 };
+      const unused = { requests: [], uses: 0, open: 0, drawn: 0, global: new GlobalKey() };
+      key = { key: `${mix}-${index + 1}`, index, mix, ...unused };
       this.all.push(key);
       this.#current.set(position, key);
     }

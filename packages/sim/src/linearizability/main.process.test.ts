@@ -75,10 +75,29 @@ describe("with Go", needs("go"), () => {
     });
 
   if (IS_NIGHTLY)
+    test.for(["siblings", "lww"])("global keys pass the check in three regions under %s", async (policy) => {
+      const { code, output } = await run(`--minutes 1 --seed 4 --policy ${policy} --regions 3`);
+      for (const name of ["SET", "DEL", "EXPIRE"]) expect(output).toContain(`ok global ${name}`);
+      expect(output).toMatch(/\n\d{4,} operations, \d+ keys, [1-9]\d* faults, 0 failed\n$/);
+      expect(code).toBe(0);
+    });
+
+  if (IS_NIGHTLY)
     test("the other regions keep serving while each of three regions is isolated and then destroyed", async () => {
       const { code, output } = await run("--seed 4 --policy strong --regions 3 --outages");
       expect(output).toMatch(/\n\d{4,} operations, \d+ keys, 6 faults, 0 failed\n$/);
       expect(code).toBe(0);
+    });
+
+  if (IS_NIGHTLY)
+    test("members that write global keys plainly fail the check", async () => {
+      const find = "if (record === null || extensionLength(record) === 0) return false;";
+      const bug = planted({ file: "algorithms/version/global-keys.ts", find, replace: "return false;" });
+      const { code, output } = await run("--minutes 0 --seed 4 --regions 3 --members 1", bug);
+      const [, folder = expect.unreachable(output)] =
+        /: not linearizable; see (.*)\/.*\.html\n/.exec(output) ?? [];
+      rmSync(folder, { recursive: true });
+      expect(code).toBe(1);
     });
 
   if (IS_NIGHTLY)

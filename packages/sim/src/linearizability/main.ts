@@ -17,19 +17,20 @@ import {
   UsageError,
 } from "../processes/command-line.ts";
 import { buildChecker, check, missingTools } from "./porcupine.ts";
-import { type Recording, recordKvorum, recordRedis } from "./record.ts";
+import { hasGlobalKeys, type Recording, recordKvorum, recordRedis } from "./record.ts";
 
-const USAGE = `npm run linearizability -- [--minutes 5] [--seed SEED] [--policy siblings] [--regions 1] [--outages] [--redis]
+const USAGE = `npm run linearizability -- [--minutes 5] [--seed SEED] [--policy siblings] [--regions 1] [--members 3] [--outages] [--redis]
 
-Sends Redis commands to three members that are killed, paused, isolated and lose their disks, and checks each key's
+Sends Redis commands to members that are killed, paused, isolated and lose their disks, and checks each key's
 history with porcupine. It needs Go.
 Exits with 1 if a history is not linearizable, a check is inconclusive, or a member exits unexpectedly.
 
   --minutes  how long the clients run
   --seed     determines the faults, but not the timing of the processes
   --policy   the namespace's conflict policy: ${CONFLICT_POLICIES.join(", ")}
-  --regions  1 to 3, of three members each. With --policy merge, the clients of each key stay in one region.
-             With --policy strong, a majority of three regions decides, and each key has clients in all of them
+  --regions  1 or 3, and each key has clients in all of them. With --policy merge, 1 to 3, and the clients of each
+             key stay in one region
+  --members  3 in each region, or 1, which is cheaper and needs --regions 3 without --outages
   --outages  instead of random faults for --minutes, isolates and then destroys each region in turn, while the others
              take locks and change members, namespaces and users; needs --policy strong --regions 3
   --redis    runs the same clients against a redis-server without faults, as a control`;
@@ -68,6 +69,7 @@ async function main(words: string[]): Promise<number> {
       seed: { type: "string" },
       policy: { type: "string", default: "siblings" },
       regions: { type: "string" },
+      members: { type: "string" },
       outages: { type: "boolean", default: false },
       redis: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -80,12 +82,14 @@ async function main(words: string[]): Promise<number> {
   const minutes = minutesOf(values.minutes);
   const seed = seedOf(values.seed);
   const regions = number("regions", values.regions, 1, /^[123]$/);
+  const members = number("members", values.members, 3, regions === 3 && !values.outages ? /^[13]$/ : /^3$/);
   const policy = CONFLICT_POLICIES.find((each) => each === values.policy);
   if (policy === undefined) throw new UsageError(`invalid value for --policy: "${values.policy}"`);
-  const isShared = regions === 3 && policy === "strong";
-  if (regions > 1 && policy !== "merge" && !isShared)
-    throw new UsageError("--regions needs --policy merge, or three regions and --policy strong");
-  if (values.outages && (!isShared || values.redis || values.minutes !== undefined))
+  if (regions === 2 && policy !== "merge") throw new UsageError("--regions 2 needs --policy merge");
+  if (
+    values.outages &&
+    (regions !== 3 || policy !== "strong" || values.redis || values.minutes !== undefined)
+  )
     throw new UsageError(
       "--outages requires --policy strong --regions 3, and cannot be combined with --minutes or --redis",
     );
@@ -95,12 +99,13 @@ async function main(words: string[]): Promise<number> {
     return EXIT.usage;
   }
   await buildChecker();
-  const target = values.redis ? "redis-server" : `${regions} × 3 members, policy ${policy}`;
+  const target = values.redis ? "redis-server" : `${regions} × ${members} members, policy ${policy}`;
   print(`linearizability: seed ${seed}, ${target}, ${values.outages ? "outages" : `${minutes} minutes`}`);
   const options = {
     seed,
     policy,
     regions,
+    members,
     hasOutages: values.outages,
     durationMs: minutes * 60_000,
     log: print,
@@ -109,7 +114,7 @@ async function main(words: string[]): Promise<number> {
   const recording = values.redis
     ? { ...(await recordRedis(options)), root: mkdtempSync(join(tmpdir(), "kvorum-history-")) }
     : await recordKvorum(options);
-  const isStrict = values.redis || policy === "strong";
+  const isStrict = values.redis || policy === "strong" || hasGlobalKeys(options);
   if (!options.signal.aborted && (await checkRecording(recording, recording.root, isStrict)) > 0)
     return EXIT.violations;
   rmSync(recording.root, { recursive: true });

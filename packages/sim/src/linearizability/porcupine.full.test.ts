@@ -18,11 +18,11 @@ const FORMS: Readonly<Record<string, RecordedRequest["form"]>> = {
 /**
  * Parses a request such as `3-8 MULTI SET 1; GET -> OK; 1`, which lasts from time 3 to time 8. `3-? SET 1`
  * has an unknown outcome. Without times, a request follows the one before it. A `*` marks the requests of a
- * connection that watches the key.
+ * connection that watches the key, and a `~` those that may be stale.
  */
 function requestOf(line: string, at: number): RecordedRequest {
-  const [, call, end, star, form = "", commands = "", replies] =
-    /^(?:(\d+)-(\d+|\?) )?(\*)?(MULTI|EVAL|WATCH)? ?(.*?)(?: -> (.*))?$/.exec(line) ?? [];
+  const [, call, end, mark, form = "", commands = "", replies] =
+    /^(?:(\d+)-(\d+|\?) )?([*~])?(MULTI|EVAL|WATCH)? ?(.*?)(?: -> (.*))?$/.exec(line) ?? [];
   const commandOf = (text: string): Command => [text.split(" ", 1)[0] ?? "", ...text.split(" ").slice(1)];
   return {
     client: at,
@@ -30,7 +30,8 @@ function requestOf(line: string, at: number): RecordedRequest {
     form: FORMS[form] ?? "command",
     commands: form === "WATCH" ? [] : commands.split("; ").map(commandOf),
     replies: end === "?" ? null : (replies?.split("; ") ?? []),
-    watch: star === undefined ? 0 : 1,
+    watch: Number(mark === "*"),
+    mayBeStale: mark === "~",
     callUs: Number(call ?? 10 * at + 1),
     returnUs: end === "?" ? null : Number(end ?? 10 * at + 2),
   };
@@ -63,6 +64,7 @@ const FALSIFIED: Readonly<Record<string, readonly string[]>> = {
     "*MULTI SET 101 -> OK",
   ],
   "two PERSISTs that remove one expiry": ["SET a EX 100 -> OK", "5-9 PERSIST -> 1", "5-9 PERSIST -> {0|1}"],
+  "two concurrent DELs that both return 1": ["SET a -> OK", "5-9 DEL -> 1", "5-9 DEL -> {0|1}"],
   "a deleted value that returns": ["SET a -> OK", "DEL -> 1", "GET -> {nil|a}"],
   "a DEL that misses a value": ["SET a -> OK", "DEL -> 1", "DEL -> {0|1}"],
   "a stale read while a write is in flight": ["1-? SET a", "SET b -> OK", "SET c -> OK", "GET -> {c|b}"],
@@ -87,7 +89,6 @@ const EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
     "GET -> a",
     "GET -> nil",
   ],
-  "two concurrent DELs both return 1": ["SET a -> OK", "5-9 DEL -> 1", "5-9 DEL -> 1"],
 };
 
 describe("porcupine with the model of Redis", needs("go"), () => {
@@ -119,6 +120,14 @@ describe("porcupine with the model of Redis", needs("go"), () => {
       expect(await verdictOf(lines, { isStrict: true })).toBe("not linearizable");
     },
   );
+
+  test.each([
+    [["SET a NX -> OK", "GETSET b -> a", "~GET -> a", "~DEL -> 0", "MULTI GET -> b"], "linearizable"],
+    [["SET a NX -> OK", "~GET -> b", "GETSET b -> a"], "not linearizable"],
+    [["SET a NX -> OK", "~DEL -> 0", "SET b NX -> OK"], "not linearizable"],
+  ])("lets a stale request see an earlier state, but change nothing: %j is %s", async (lines, verdict) => {
+    expect(await verdictOf(lines, { isStrict: true })).toBe(verdict);
+  });
 
   test("lets a write with an unknown outcome take effect late, or never", async () => {
     expect(await verdictOf(["1-? SET a", "SET b -> OK", "GETDEL -> a"])).toBe("linearizable");

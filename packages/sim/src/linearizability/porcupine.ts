@@ -20,7 +20,7 @@ export interface PorcupineResult {
 }
 
 export interface CheckOptions {
-  /** Makes no exceptions for plain reads and DEL. */
+  /** Makes no exceptions for plain reads. */
   readonly isStrict?: boolean;
   /** The limit of the search for one key. */
   readonly timeoutMs?: number;
