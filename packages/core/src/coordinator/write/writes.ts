@@ -309,7 +309,8 @@ export class Writes {
 
   /**
    * Whether the delete of a key that is not global should go through Paxos first. That includes a key without
-   * a `live` value, because a plain tombstone could remove the next value although the reply has counted none.
+   * a `live` value, because a plain tombstone could remove the next value although the reply has counted
+   * none.
    */
   #triesPaxos(
     { namespace, w, isCounted }: PutRequest,
