@@ -31,7 +31,7 @@ function races(code: CoreCode): string[] {
           50 * at * (round % 4),
         ]),
       );
-      const counts = replies.map((reply) => (Array.isArray(reply) ? reply[0] : reply));
+      const counts = replies.map((reply) => JSON.stringify(Array.isArray(reply) ? reply[0] : reply));
       const isRight = counts.toSorted().join() === "0,1" && cluster.ask(2, `EXISTS ${key}`) === 0;
       return isRight ? [] : [`${pair.join(" and ")} return ${counts.join(" and ")}`];
     });
@@ -45,7 +45,7 @@ function successions(code: CoreCode): string[] {
     const [key, remove = ""] = [`lock${round}`, DELETES[round % DELETES.length]];
     cluster.ask(1, `SET ${key} 1 NX`);
     const replies = cluster.askConcurrently(
-      Array.from({ length: 9 }, (_, at) => [
+      [0, 1, 2, 3, 4, 5, 6, 7, 8].map((at) => [
         1 + ((round + at) % 5),
         at % 3 === 1 ? `SET ${key} ${at} NX` : remove.replaceAll("@", key),
         at * (1_000 + 50 * round),
