@@ -14,7 +14,8 @@ import { contextMaxClock, contextUnion, contextUpTo } from "../../algorithms/ver
 import { type Dot, type Version, sharedDot } from "../../algorithms/version/dot.ts";
 import { hasSeenUnknownGlobalValue, isGlobalKey } from "../../algorithms/version/global-keys.ts";
 import { excludesPlainWrites } from "../../algorithms/version/record-layout.ts";
-import { contextOf, hasLive, latestClock } from "../../algorithms/version/record.ts";
+import { mergeRecords } from "../../algorithms/version/reconcile.ts";
+import { contextOf, hasLive, latestClock, metadataOf } from "../../algorithms/version/record.ts";
 import { type SeenContext, seenMaxClock, seenWithin } from "../../algorithms/version/seen-context.ts";
 import type { Durability } from "../../ports/storage.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
@@ -48,8 +49,12 @@ export interface ReadyWrite extends PlacedWrite {
   readonly actor: "shared" | "own";
   /** The clock of the dot, if the write shares it with the others of a batch. Otherwise 0. */
   readonly clock: number;
-  /** Whether a majority had a live value, and for a delete the version vector to cover. Null if unread. */
-  readonly found: { readonly isLive: boolean; readonly vectorEntries: Bytes } | null;
+  /** What the clock round has read at a majority, and for a delete the version vector to cover. Else null. */
+  readonly found: {
+    readonly isLive: boolean;
+    readonly metadata: Bytes | null;
+    readonly vectorEntries: Bytes;
+  } | null;
   /** The number of earlier overwrites in the same group. Each gets a dot, but none is stored. */
   readonly replaces: number;
 }
@@ -107,15 +112,23 @@ export class PutOperation implements RecordBuilder, RecordHandler, TimestampWait
 
   /** Step 2: checks that the write may follow `held`, the key's current record. */
   #onLoaded(entry: KeyEntry, held: Bytes | null): void {
-    const { request, seen, found } = this.#ready;
-    const isGlobal = isGlobalKey(held) || (seen !== null && hasSeenUnknownGlobalValue(seen, held));
-    if (this.#write.leavesToPaxos(isGlobal)) return;
+    const { request, found } = this.#ready;
+    if (this.#deps.placement.hasGlobalKeys(request.namespace) && this.#isGlobal(held))
+      return this.#write.leaveToPaxos();
     if (found === null) this.#existed = hasLive(held, this.#deps.clock.nowMs());
     const isBlindDelete = request.kind === "delete" && this.isOverwrite && found === null && !this.#existed;
     // A record of a new policy can reach this member before the topology does.
     if (excludesPlainWrites(held)) this.#write.refuse("EPOCH", POLICY_CHANGED);
     else if (isBlindDelete) this.#write.refuse("QUORUM", BLIND_DELETE);
     else if (this.#context?.mayBuildOn(held) !== false) this.#buildOn(entry, held);
+  }
+
+  /** The local copy may lag, and show a global value that a majority already knows to be deleted. */
+  #isGlobal(held: Bytes | null): boolean {
+    const { seen, found } = this.#ready;
+    if (seen === null && !isGlobalKey(held)) return false;
+    const known = mergeRecords(held && metadataOf(held), found?.metadata ?? null);
+    return isGlobalKey(known) || (seen !== null && hasSeenUnknownGlobalValue(seen, known));
   }
 
   /** Step 3: issues a dot above all that the write supersedes, and builds the record on `held`. */

@@ -128,17 +128,13 @@ export class ReplicatedWrite extends CoordinatorOperation {
     this.#builder.prepare();
   }
 
-  /** Gives the write to Paxos instead of building a record. Returns false if the key may be written here. */
-  leavesToPaxos(isGlobal: boolean): boolean {
-    if (!isGlobal || !this.deps.placement.hasGlobalKeys(this.#settings.namespace)) return false;
-    assert(
-      this.#onGlobal !== undefined && this.isBuilding(),
-      "only a plain write that is unsent goes to Paxos",
-    );
+  /** Gives the write of a global key to Paxos, instead of building a record. */
+  leaveToPaxos(): void {
+    assert(this.#onGlobal !== undefined && this.isBuilding(), "only an unsent plain write goes to Paxos");
     this.retire();
+    if (this.#regionWaiter !== null) this.deps.timers.cancel(this.#regionWaiter);
     this.#onGlobal();
     assert(!this.isBuilding(), "a write of a global key is not built here");
-    return true;
   }
 
   /** Replicates `record`, and merges it into the local copy. */

@@ -65,7 +65,9 @@ export class TtlUpdate implements RecordBuilder, TimestampWaiter {
     else if (this.#write.isOverdue) this.#write.onTimer();
     else if (result.record === null) this.#write.finish("OK", "");
     else if (excludesPlainWrites(result.record)) this.#write.refuse("EPOCH", POLICY_CHANGED);
-    else if (!this.#write.leavesToPaxos(isGlobalKey(result.record))) this.#onFound(result, result.record);
+    else if (this.#deps.placement.hasGlobalKeys(this.#request.namespace) && isGlobalKey(result.record))
+      this.#write.leaveToPaxos();
+    else this.#onFound(result, result.record);
   }
 
   #onFound(read: GetOperation, record: Bytes): void {

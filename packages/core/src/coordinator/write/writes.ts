@@ -183,10 +183,7 @@ export class Writes {
     else if (candidates !== null) this.#forwardEach(queue, write, candidates);
     else if (read !== null && write.request.kind === "delete" && write.seen === null)
       this.#delete(write, place, read);
-    else {
-      const found = read && { isLive: read.newestLive() !== null, vectorEntries: EMPTY_BYTES };
-      this.#coordinate(write, place, hasMajority, write.seen === null ? found : null);
-    }
+    else this.#coordinate(write, place, hasMajority, read && foundBy(read, EMPTY_BYTES));
     return true;
   }
 
@@ -293,7 +290,7 @@ export class Writes {
     // If the key has siblings, leave them to the covering round. The replicas then report them, and log their
     // values in the conflict ledger, which this metadata lacks.
     const vectorEntries = record === null || versionCount(record) > 1 ? EMPTY_BYTES : contextOf(record);
-    const found = { isLive: live !== null, vectorEntries };
+    const found = foundBy(read, vectorEntries);
     if (!this.#triesPaxos(request, place, live)) {
       this.#coordinate(write, place, true, found);
       return;
@@ -414,6 +411,10 @@ export class Writes {
   #awaitsRegions({ w }: PutRequest): boolean {
     return w === EACH_QUORUM && this.#deps.topology.regions.length > 1;
   }
+}
+
+function foundBy(read: GetOperation, vectorEntries: Bytes): ReadyWrite["found"] {
+  return { isLive: read.newestLive() !== null, metadata: read.record, vectorEntries };
 }
 
 function firstOf(members: readonly MemberId[], first: MemberId): readonly MemberId[] {
