@@ -23,7 +23,6 @@ const FAILS_WITH: Readonly<Record<string, readonly string[]>> = {
   "one local": [],
   "local majority": ["two local"],
   "all local": ["one local", "two local"],
-  "deciding majority": ["the first region", "both other regions", "two in each other region"],
   "majority of regions": ["both other regions", "two in each other region"],
   "majority in each region": ["two local", "the first region", "both other regions"],
 };

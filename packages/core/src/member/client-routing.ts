@@ -210,7 +210,7 @@ export class ClientRouting {
       return replicas.filter(counts).length > replicas.length / 2;
     };
     const isLocal = among !== "reached" && among !== "steady";
-    if (isLocal || POLICIES[info.policy].decidedBy !== "majority") return hasMajority(topology.region);
+    if (isLocal || !POLICIES[info.policy].hasSerialReads) return hasMajority(topology.region);
     const { regions } = placement.decisionOf(info.id);
     return regions.filter(hasMajority).length > regions.length / 2;
   }

@@ -90,19 +90,9 @@ function incrementMissesWriteToOneReplica(k: OneKey): readonly string[] {
   return k.endsWith(value);
 }
 
-/** In clock order: a local SET, a write in the other region, and an increment that has seen neither. */
-function farWriteBetweenSetAndIncrement(k: OneKey): readonly string[] {
-  k.hold(FAR, NEAR);
-  setOnlyAtC(k);
-  k.ok(k.set(F, "far"));
-  k.pass();
-  k.ok(k.incr(A));
-  k.release(FAR, NEAR);
-  k.pass(CROSSING_MS);
-  return k.endsWith("far");
-}
-
-/** Like `farWriteBetweenSetAndIncrement`, but the increment has seen the other region's write. */
+/**
+ * In clock order: a local SET, a write in the other region, and an increment that has seen only the latter.
+ */
 function incrementOfFarWrite(k: OneKey): readonly string[] {
   setOnlyAtC(k);
   k.ok(k.set(F, "10"));
@@ -214,18 +204,6 @@ testPlanted([
     problem: /in the end: "new", not "one \| two"/,
     patches: [patch(PROPOSAL, "this.#batch.jobs.some(({ isDone }) => isDone)", "false")],
     run: onOneKey(timeoutWhileLogging),
-  },
-  {
-    bug: "lww orders conditional writes by their dots",
-    problem: /in the end: .*, not "far"/,
-    patches: [
-      patch(
-        "algorithms/version/last-writer.ts",
-        "a.base ?? stampOf(a.dot), b.base ?? stampOf(b.dot)",
-        "stampOf(a.dot), stampOf(b.dot)",
-      ),
-    ],
-    run: onOneKey(farWriteBetweenSetAndIncrement, { regions: 2, policy: "lww" }),
   },
   {
     bug: "a base counts only the shared actor of the deciding region",

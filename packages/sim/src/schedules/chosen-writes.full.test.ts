@@ -101,6 +101,7 @@ function lockAcross(
 ): PlantedSchedule["run"] {
   return (code) => {
     const c = new ChosenWrite(code, options);
+    if (c.decision?.regions.length !== 1) c.takeOver("region-1");
     c.choose(lockBy("alice"));
     return c.lockAt(steps(c));
   };
@@ -112,19 +113,24 @@ function thereAndBack(c: ChosenWrite): readonly MemberId[] {
   return NEAR;
 }
 
-function cancel(c: ChosenWrite): readonly MemberId[] {
-  c.separate(NEAR, FAR);
+/**
+ * Cuts `far` off, and begins a takeover by the second region. The vote must not wait for member 1: by then
+ * the cut would be noticed, and the takeover refused.
+ */
+function beginWithout(c: ChosenWrite, far: readonly MemberId[]): void {
+  c.sim.pass(1_000);
+  c.separate(NEAR, far);
   c.beginTakeover("region-2");
+}
+
+function cancel(c: ChosenWrite): readonly MemberId[] {
+  beginWithout(c, FAR);
   c.takeOver("region-1");
   return NEAR;
 }
 
 function redirect(c: ChosenWrite): readonly MemberId[] {
-  // The vote must not wait for member 1: by then the next network partition would be noticed, and the
-  // takeover refused.
-  c.sim.pass(1_000);
-  c.separate(NEAR, [5, 6]);
-  c.beginTakeover("region-2");
+  beginWithout(c, [5, 6]);
   c.until("member 4", () => c.decision?.ready?.includes(4) === true);
   c.takeOver("region-3");
   return [7, 8];
@@ -297,8 +303,7 @@ function recoverAfterTheEnd(c: ChosenWrite): readonly MemberId[] {
  * lost its disk.
  */
 function readyAfterTheLoss(c: ChosenWrite): readonly MemberId[] {
-  c.separate(NEAR, FAR);
-  c.beginTakeover("region-2");
+  beginWithout(c, FAR);
   const accepts = [c.hold(2, [3], "kvorum topology"), c.hold(3, [2], "kvorum topology")];
   c.join(NEAR, [4]);
   c.until("the proposal", () => accepts.some(({ isHeld }) => isHeld));

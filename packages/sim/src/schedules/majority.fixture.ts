@@ -65,7 +65,8 @@ export class MajorityFixture extends ChosenWrite {
 
   create(member: MemberId, name: string): Ending {
     const ending = { code: "" };
-    const spec = { name, policy: "siblings", n: this.sim.options.replicas, timeoutMs: 5_000 };
+    // The first namespace with global keys would need all members, because it raises the protocol version.
+    const spec = { name, policy: "strong", n: this.sim.options.replicas, timeoutMs: 5_000 };
     const onNamespaceCreated = (_tag: number, code: string): void => void (ending.code = code);
     this.sim.member(member).process?.api?.createNamespace(spec, { onNamespaceCreated }, 0);
     return ending;

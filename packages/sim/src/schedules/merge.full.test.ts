@@ -457,8 +457,8 @@ testPlanted([
     bug: "a program that changes nothing leaves siblings",
     patches: [
       patch("coordinator/cas/plan.ts")(
-        "needsRound ||= record !== base;",
-        'needsRound ||= jobs.some(({ request }) => request.change === "join");',
+        "needsRound ||= record !== base",
+        'needsRound ||= jobs.some(({ request }) => request.change === "join")',
       ),
     ],
     run: idleScript,

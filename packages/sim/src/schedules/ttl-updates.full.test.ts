@@ -325,13 +325,13 @@ testPlanted([
   {
     bug: "SET XX inherits the TTL updates of the old value",
     problem: /the expiry: /,
-    patches: [patch(VERDICT, "keepsTtl ? live : null", "live")],
+    patches: [patch(VERDICT, "keepsTtl && !isFirstGlobal ? live : null", "live")],
     run: onOneKey(expireWithinSetIfPresent),
   },
   {
     bug: "EXPIRE GT discards concurrent TTL updates of the value",
     problem: /the expiry: /,
-    patches: [patch(VERDICT, "keepsTtl ? live : null", "null")],
+    patches: [patch(VERDICT, "keepsTtl && !isFirstGlobal ? live : null", "null")],
     run: onOneKey(expireWithinExpireIfGreater),
   },
   {

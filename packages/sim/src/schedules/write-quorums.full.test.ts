@@ -69,7 +69,7 @@ function mixedRounds(code: CoreCode): string[] {
     for (const ended of writes) writers.expect(policy, ended()?.code, "OK");
     sim.isolate(sim.regionOf(12));
     const regions = writers.put(1, QUORUM)()?.receipt?.regions.length ?? 0;
-    writers.expect(`under ${policy}, a receipt names several regions`, regions > 1, policy === "strong");
+    writers.expect(`under ${policy}, a receipt names several regions`, regions > 1, policy !== "merge");
     return writers.problems;
   });
 }
@@ -110,7 +110,7 @@ const DECIDED = "coordinator/cas/decided-record.ts";
 testPlanted([
   {
     bug: "a conditional write with W each_quorum does not wait for the other regions",
-    patches: [patch(DECIDED, "this.decided?.w !== EACH_QUORUM", "true")],
+    patches: [patch(DECIDED, "this.#decided.w !== EACH_QUORUM", "true")],
     run: mixedRounds,
     problem: /^receipt: .* names region-\d, where/,
   },

@@ -296,10 +296,12 @@ export class Writes {
       return;
     }
     if (write.clock !== 0 && request.batch !== undefined) request.batch.hasWritten = true;
-    // A plain key must stay deletable without Paxos, so a definite failure leads to a plain delete.
+    // A plain key must stay deletable without Paxos, so a definite failure leads to a plain delete. Overload
+    // does not, because many clients may then be racing for this very key.
     this.#askPaxos(write, this.#tombstoneOfBatch(write), (end) => {
       const now = this.#checks.place(request.namespace, request.key);
-      if (end.code === "OK" || !OUTCOMES[end.code].definite || now === null) endWrite(write, end);
+      const isFinal = end.code === "OK" || end.code === "OVERLOADED" || !OUTCOMES[end.code].definite;
+      if (isFinal || now === null) endWrite(write, end);
       else this.#coordinate(write, now, true, found);
     });
   }
