@@ -14,7 +14,7 @@
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { isKept, violation } from "../history/history.ts";
-import { type RetainedWrites, NOT_KEPT } from "./retained-writes.ts";
+import { type RetainedWrites, NOT_KEPT, beatenIn } from "./retained-writes.ts";
 import { Supersession } from "./supersession.ts";
 
 /** `finalReads` are successful reads of all replicas, made after healing. */
@@ -28,10 +28,8 @@ export function checkDurability(
   const shown = new Set(reads.flatMap(({ values }) => values));
   const violations: Violation[] = [];
   for (const read of finalReads) {
-    const shownNow = supersession.seenBy(read);
-    const validlyBeaten = supersession
-      .writes(read.key)
-      .filter((write) => kept.has(write) && kept.isBeaten(write, shownNow));
+    const isBeaten = beatenIn(read, supersession, kept);
+    const validlyBeaten = supersession.writes(read.key).filter((write) => kept.has(write) && isBeaten(write));
     const accounted = supersession.accountedFor(read, validlyBeaten);
     for (const write of supersession.writes(read.key)) {
       if (write.invokedUs >= read.invokedUs || accounted.has(write.id)) continue;

@@ -7,7 +7,7 @@
  */
 import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
-import { type RetainedWrites, NOT_KEPT, accountedWithBeaten } from "./retained-writes.ts";
+import { type RetainedWrites, NOT_KEPT, accountedWithBeaten, beatenIn } from "./retained-writes.ts";
 import { Supersession } from "./supersession.ts";
 
 export function checkMonotonicReads(history: History, kept: RetainedWrites = NOT_KEPT): Violation[] {
@@ -34,12 +34,12 @@ function violationsOf(
   const violations: Violation[] = [];
   for (const later of reads) {
     const accounted = accountedWithBeaten(later, supersession, kept);
-    const seen = supersession.seenBy(later);
+    const isBeaten = beatenIn(later, supersession, kept);
     for (const earlier of reads) {
       if (earlier.endedUs > later.invokedUs) continue;
       const missed = earlier.values.find((id) => {
         const write = supersession.operation(id);
-        return write !== undefined && !accounted.has(id) && !kept.isBeaten(write, seen);
+        return write !== undefined && !accounted.has(id) && !isBeaten(write);
       });
       if (missed === undefined) continue;
       const what = `a read with REPAIR before returned older data than an earlier one: #${missed}`;

@@ -14,7 +14,7 @@
  */
 import type { History, Operation, OperationId, Violation } from "../history/history.ts";
 import { describe, violation } from "../history/history.ts";
-import { type RetainedWrites, NOT_KEPT, accountedWithBeaten } from "./retained-writes.ts";
+import { type RetainedWrites, NOT_KEPT, accountedWithBeaten, beatenIn } from "./retained-writes.ts";
 import { RequiredWrites } from "./required-writes.ts";
 import { Supersession } from "./supersession.ts";
 
@@ -95,8 +95,9 @@ function checkAccounts(
   violations: Violation[],
 ): void {
   const accounted = accountedWithBeaten(read, supersession, kept);
+  const isBeaten = beatenIn(read, supersession, kept);
   for (const write of requiredWrites.of(read)) {
-    if (accounted.has(write.id) || kept.isBeaten(write, supersession.seenBy(read))) continue;
+    if (accounted.has(write.id) || isBeaten(write)) continue;
     violations.push(violation("quorum", "a read missed an acknowledged write", write, read));
   }
 }

@@ -33,18 +33,36 @@ export interface RetainedWrites {
 export const NOT_KEPT: RetainedWrites = { has: () => false, isBeaten: () => false };
 
 /**
- * Like `Supersession.accountedFor`, but also with what a global delete that `read` does not show has seen.
+ * Returns a test for the writes that `read` may lack because they have lost to another. A global value may
+ * have lost to a global delete that the read does not show.
  */
+export function beatenIn(
+  read: Operation,
+  supersession: Supersession,
+  kept: RetainedWrites,
+): (write: Operation) => boolean {
+  const seen = supersession.seenBy(read);
+  const dead = supersession.deadGlobalWrites(read.key).filter(({ invokedUs }) => invokedUs < read.endedUs);
+  return (write) =>
+    kept.isBeaten(write, seen) ||
+    (write.isConditional &&
+      kept.isBeaten(
+        write,
+        dead.filter(({ endedUs }) => endedUs > write.invokedUs),
+      ));
+}
+
+/** Like `Supersession.accountedFor`, but also with what the global writes that `read` may lack have seen. */
 export function accountedWithBeaten(
   read: Operation,
   supersession: Supersession,
   kept: RetainedWrites,
 ): ReadonlySet<OperationId> {
-  const dead = supersession.deadGlobalWrites(read.key);
-  return supersession.accountedFor(
-    read,
-    dead.filter((write) => kept.isBeaten(write, supersession.seenBy(read))),
-  );
+  const isMixed = supersession.deadGlobalWrites(read.key).length > 0;
+  const global = isMixed
+    ? supersession.writes(read.key).filter(({ isConditional, dot }) => isConditional || dot === null)
+    : [];
+  return supersession.accountedFor(read, global.filter(beatenIn(read, supersession, kept)));
 }
 
 export class RetainedOnDisk implements RetainedWrites {

@@ -196,10 +196,15 @@ const LIMITS = {
  * Whether a request may need other regions: it is a write to each, or under `siblings` or `lww` it is
  * conditional or on a key that may be global.
  */
-export function needsOtherRegions({ command, kind, namespace }: LoadRequest): boolean {
+function needsOtherRegions({ command, kind, namespace }: LoadRequest): boolean {
   const isConditional =
     command !== "SET" && command !== "GET" && command !== "pipelined SET" && kind !== "scanning";
   return command === "PUT to each region" || (namespace <= 2 && isConditional);
+}
+
+/** Whether a request needs a particular other region. Among three or more, a majority spares any one. */
+export function needsOneRegion(request: LoadRequest, regions: number): boolean {
+  return regions === 2 ? needsOtherRegions(request) : request.command === "PUT to each region";
 }
 
 class GrayRun {
@@ -416,10 +421,7 @@ export function runRecurringFailure(code: CoreCode, setup: GraySetup, failure: R
   const isExcused = (request: LoadRequest, isAtSick: boolean): boolean => {
     const policy = POLICIES[request.namespace - 1];
     // The clients of a sick region have nowhere to go, and without a third region, no majority spares it.
-    const needsIt =
-      regions === 2
-        ? needsOtherRegions(request) || policy === "strong"
-        : request.command === "PUT to each region";
+    const needsIt = needsOneRegion(request, regions) || (regions === 2 && policy === "strong");
     return part === "region" && (isAtSick || needsIt);
   };
   const problems = [...run.misreported(), ...run.runningCost(isExcused, part !== "region")];

@@ -10,7 +10,7 @@ import {
   GRAY_SETUPS,
   type GrayFailure,
   RECURRING_FAILURE_NAMES,
-  needsOtherRegions,
+  needsOneRegion,
   runGrayFailure,
   runRecurringFailure,
   runSwitchedOff,
@@ -43,7 +43,8 @@ describe.each(Object.entries(GRAY_SETUPS))(
     test.each(IS_NIGHTLY ? GRAY_FAILURE_NAMES : (IN_GATE[name] ?? []))("when %s", (failure) => {
       baseline ??= runSwitchedOff(core, setup);
       // Without this check, a fault that also breaks the baseline would go unnoticed.
-      const mayFail = (each: LoadRequest): boolean => setup.part === "region" && needsOtherRegions(each);
+      const mayFail = (each: LoadRequest): boolean =>
+        setup.part === "region" && needsOneRegion(each, setup.regions);
       expect(baseline.filter((each) => each.failure !== "" && !mayFail(each))).toEqual([]);
       expect(runGrayFailure(core, setup, failure, baseline)).toEqual([]);
     });
