@@ -144,7 +144,11 @@ class PromiseChecker {
   constructor(reference: ReferenceModel, history: RegionalHistory) {
     this.#reference = reference;
     this.#history = history;
-    this.operations = history.operations.map((each, index, all) => ({
+    // EXEC may return nil although the key has not changed, so that reply says nothing.
+    const telling = history.operations.filter(
+      ({ call, reply }) => call.sample.watch !== "ends" || reply !== "null",
+    );
+    this.operations = telling.map((each, index, all) => ({
       ...each,
       kind: kindOf(each.call.sample),
       outcome: outcomeOf(each),
@@ -164,14 +168,14 @@ class PromiseChecker {
   /** Finds a command that has failed although it had to succeed, or the other way round. */
   wrongOutcome(): Finding {
     for (const each of this.operations) {
-      const { kind, outcome, reach, isHealthy, reply, call } = each;
+      const { kind, outcome, reach, isHealthy, reply } = each;
       const isSiblingRefusal =
         !this.#history.isLww && reply.startsWith(`${ERROR}CONFLICT`) && /IFEQ|IFVALUE/.test(textOf(each));
       if (isHealthy && reach === "yes" && outcome !== "ok" && !isSiblingRefusal)
         return ["a command failed without a fault", each];
       if (isHealthy && kind === "read" && (outcome !== "ok" || this.#isSlow(each)))
         return ["a read was not answered in its region", each];
-      if (reach === "no" && kind === "ordered" && outcome === "ok" && call.sample.watch !== "ends")
+      if (reach === "no" && kind === "ordered" && outcome === "ok")
         return ["an isolated region answered an ordered command", each];
       if (reach === "no" && outcome === "unknown") return ["an isolated region left an outcome open", each];
     }
@@ -283,13 +287,11 @@ class PromiseChecker {
 
   /** An ordered command takes effect. */
   #effect(before: State, { operation, after }: Action): State[] {
-    const { kind, bit, call, outcome, reply, client } = operation;
+    const { kind, bit, call, outcome, client } = operation;
     if ((before.done & bit) !== 0n) return outcome === "ok" ? [before] : [];
     if ((before.done & after) !== after || (kind !== "ordered" && (before.routed & bit) === 0n)) return [];
     const state = { ...before, done: before.done | bit };
     const { watch } = call.sample;
-    // EXEC may return nil although the key has not changed, but must not succeed if it has.
-    if (watch === "ends" && reply === "null") return [state];
     return this.#visible(state, operation).flatMap((seen) => {
       const watching = isSame(seen, state.version) ? state.watching : 0;
       const observed = { ...state, version: seen, watching, plain: this.#unseenBy(seen.origin, state.plain) };

@@ -36,7 +36,8 @@ export function kindOf({ words, isWrite, exception, watch }: Sample): Kind {
     .filter((each) => each !== "MULTI" && each !== "EXEC");
   if (watch !== undefined || !commands.every((each) => OVERWRITE.test(each) || EXPIRE.test(each)))
     return "ordered";
-  return commands.some((each) => OVERWRITE.test(each)) ? "overwrite" : "expire";
+  const own = commands.filter((each) => !each.startsWith("SET $other"));
+  return own.some((each) => OVERWRITE.test(each)) ? "overwrite" : "expire";
 }
 
 const DONE = { meaning: () => "done" } as const;
@@ -129,6 +130,13 @@ export const USAGE_THEMES: readonly Theme[] = [
       ...PLAIN_WRITES,
       ...stringSamples("DELEX $key IFEQ 4", "EXPIRE $key $s NX", "EVAL_RO $get 1 $key"),
     ],
+  },
+  // A counter that a SET has created, so that its first increment may race with plain writes.
+  {
+    ...STRING_THEME,
+    starts: [stringSamples("SET $key 5")],
+    samples: stringSamples("PEXPIRE $key $ms", "SET $key $value", "DEL $key"),
+    others: stringSamples("INCR $key", "PEXPIRE $key $ms", "PTTL $key"),
   },
   // A lock that expires unless it is renewed.
   {
