@@ -42,7 +42,7 @@ export function kindOf({ words, isWrite, exception, watch }: Sample): Kind {
 
 const DONE = { meaning: () => "done" } as const;
 
-export const READ_CONTEXT = sample("KV.GET $key", {
+const READ_CONTEXT = sample("KV.GET $key", {
   meaning: (reply) => {
     const versions = field(reply, "versions");
     return (Array.isArray(versions) ? field(versions[0], "value") : undefined) ?? null;
