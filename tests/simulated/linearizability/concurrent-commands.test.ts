@@ -73,10 +73,11 @@ describe("the checker", () => {
     ["siblings", [...INCR_DURING_SET, '6-7 siblings -> {"siblings":["2","700"],"tombstones":0}']],
     ["a lost increment", ["2-5 INCR $key -> 2", "2-5 INCR $key -> 2"]],
     ["a lost time to live", ["2-5 INCR $key -> 2", "2-5 EXPIRE $key $s -> 1", "6-7 PTTL $key -> -1"]],
+    ["two DELs that both answer 1", ["2-5 DEL $key -> 1", "2-5 DEL $key -> 1"]],
     ["a lost delete", ["2-5 APPEND $key 1 -> 2", "2-5 DEL $key -> 1", '6-7 GET $key -> "11"']],
     [
       "an error, even for a command whose reply is exempt",
-      ["2-5 INCR $key -> 2", "2-5 DEL $key -> error: CONFLICT"],
+      ["2-5 INCR $key -> 2", "2-5 KV.DEL $key -> error: CONFLICT"],
     ],
     ["a wrong answer of DEL that overlaps no write", ['2-5 GET $key -> "1"', "2-5 DEL $key -> 0"]],
     [
@@ -98,7 +99,7 @@ describe("the checker", () => {
   });
 
   test.each([
-    ["two deletes that both answer 1", ["2-5 DEL $key -> 1", "2-5 DEL $key -> 1"]],
+    ["two KV.DELs that both find the value", ["2-5 KV.DEL $key -> 1", "2-5 KV.DEL $key -> 1"]],
     [
       "plain reads that go back in time during a write",
       [SLOW_SET, '3-4 GET $key -> "700"', '5-6 GET $key -> "1"'],
