@@ -7,8 +7,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { claimPorts, eventually, installedPackage, CliSandbox, type Running } from "@kvorum/testkit";
-import { Cluster } from "ioredis";
-import { createClient, createCluster } from "redis";
+import { Cluster, Redis } from "ioredis";
+import { createCluster } from "redis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { RELEASE } from "../../packages/server/src/release.ts";
 import {
@@ -175,19 +175,20 @@ test.each([
     const load = libraryLoad(cluster.sandbox.root);
     load.add("ioredis-cluster", ioredis(new Cluster([socket])));
     const balanced = { ...socket, port: await startBalancer(MEMBERS.map((id) => ports.base + id)) };
-    load.add(
-      "node-redis-cluster",
-      await nodeRedis(createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS })),
-    );
-    for (const [database, policy] of POLICIES.entries())
-      load.add(
-        policy,
-        await nodeRedis(createClient({ socket: { ...balanced }, database, maintEndpointType: "none" })),
-        1,
-      );
+    let starts = 0;
+    // The changelog has applications with node-redis restarted once their members no longer run 1.0.0-rc.3.
+    const restartNodeRedis = async (): Promise<void> => {
+      await load.remove(`node-redis-cluster-${starts++}`);
+      const client = createCluster({ rootNodes: [{ socket: { ...socket } }], ...NODE_REDIS_DEFAULTS });
+      load.add(`node-redis-cluster-${starts}`, await nodeRedis(client));
+    };
+    await restartNodeRedis();
+    for (const [db, policy] of POLICIES.entries())
+      load.add(policy, ioredis(new Redis({ ...balanced, db })), 1);
     await load.makesProgress();
     const backup = await cluster.backUp(older);
     const switchTo = async (build: Build, ids: readonly number[]): Promise<void> => {
+      if (build === older) await restartNodeRedis();
       for (const id of ids) {
         await (build === newer ? cluster.restart(build, id) : cluster.rollBack(build, id));
         versions[id - 1] = build.version;

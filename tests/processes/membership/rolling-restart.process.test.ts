@@ -25,10 +25,12 @@ test("no client notices when members are stopped and started in turn", async () 
   load.add("ioredis", ioredis(new Redis(socket)));
   load.add("ioredis-cluster", ioredis(new Cluster([socket])));
   const balanced = { ...socket, port: await startBalancer(cluster.members.map((id) => cluster.port(id))) };
-  load.add("node-redis", await nodeRedis(createClient({ socket: balanced, maintEndpointType: "none" })));
-  // Without that option, node-redis can fail a request as its connection closes, but must keep its address.
-  const standalone = createClient({ socket: { ...balanced } });
-  await nodeRedis(standalone);
+  load.add("ioredis-balanced", ioredis(new Redis(balanced)));
+  // Outside cluster mode, node-redis can fail a request as its connection closes, but must always come back.
+  const standalones = [{}, { maintEndpointType: "none" as const }].map((options) =>
+    createClient({ socket: { ...balanced }, ...options }),
+  );
+  for (const standalone of standalones) await nodeRedis(standalone);
   load.add(
     "node-redis-cluster",
     await nodeRedis(createCluster({ rootNodes: [{ socket }], ...NODE_REDIS_DEFAULTS })),
@@ -40,8 +42,13 @@ test("no client notices when members are stopped and started in turn", async () 
       await cluster.do("start", member);
       await cluster.serves();
       await load.makesProgress();
-      expect(standalone.options.socket).toMatchObject(balanced);
+      for (const standalone of standalones) expect(standalone.options.socket).toMatchObject(balanced);
     }
   }
   await expectNoViolations(load);
+  for (const standalone of standalones) {
+    const id = String(await eventually(() => standalone.clientId()));
+    await standalone.sendCommand(["CLIENT", "KILL", "ID", id, "SKIPME", "no"]).catch(() => undefined);
+    expect(await eventually(() => standalone.ping())).toBe("PONG");
+  }
 });

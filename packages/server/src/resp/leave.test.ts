@@ -47,6 +47,15 @@ test.each(
   await left;
 });
 
+test("node-redis gets no MOVING notice even without an address, because it could not reconnect again", async () => {
+  const { client, server } = await startWithNotifications("moving-endpoint-type", "none");
+  await client.ask(request("client", "setinfo", "lib-name", "node-redis"), OK);
+  const left = server.leave(LONG_MS);
+  expect(await client.untilEnd()).not.toContain("MOVING");
+  client.socket.destroy();
+  await left;
+});
+
 test("node-redis is told which other members take over the slots", async () => {
   const { client, server } = await startWithNotifications("moving-endpoint-type", "internal-ip");
   await client.ask(request("client", "setinfo", "lib-name", "node-redis"), OK);

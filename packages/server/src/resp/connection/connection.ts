@@ -283,9 +283,10 @@ export class Connection implements PipelineHost, Flushable, BudgetHolder {
    */
   leave(slotsMigrated: () => Bytes | null): void {
     const wanted = this.protocol === 3 ? this.wantsMoves : "no";
-    // In cluster mode, node-redis would fail the commands that wait for a connection to this member.
-    const needsSlots = wanted === "address" && this.libraryName.startsWith("node-redis");
-    const notice = wanted === "moment" ? MOVING_NOTICE : needsSlots ? slotsMigrated() : null;
+    // In cluster mode, node-redis would fail the commands that wait for a connection to this member. It never
+    // gets MOVING, because version 6.3 cannot reconnect after it has followed one.
+    const needsSlots = wanted !== "no" && this.libraryName.startsWith("node-redis");
+    const notice = needsSlots ? slotsMigrated() : wanted === "moment" ? MOVING_NOTICE : null;
     if (notice === null) return this.#closeBetweenRequests();
     this.replies.push(notice);
     this.#scheduleFlush();
