@@ -200,12 +200,13 @@ function plainKeysStayPlain(c: Regions): void {
     "MULTI ; DEL f ; SET f 1 ; EXPIRE a 900 ; EXEC",
     "SET g 1 ; SET g 2 NX ; EXPIRE g 900 NX ; WATCH g ; UNWATCH",
     "SET h 1 NX ; DEL h",
+    "SET i 1 NX PX 1 ; DEL i",
   ];
   for (const commands of writes) c.ask(EU, commands);
   c.settle();
   c.isolate(US);
-  for (const key of "abcdefgh") c.check(`SET ${key} is local`, c.isLocal(EU, `SET ${key} 2`), true);
-  for (const key of "abcdefgh") c.expect(US, `SET ${key} 3`, "OK");
+  for (const key of "abcdefghi") c.check(`SET ${key} is local`, c.isLocal(EU, `SET ${key} 2`), true);
+  for (const key of "abcdefghi") c.expect(US, `SET ${key} 3`, "OK");
   c.expect(US, "MULTI ; DEL a ; SET a 4 ; EXPIRE b 900 ; EXPIRE none 900 ; DEL c ; EXEC", [1, "OK", 1, 0, 1]);
   c.expect(US, "EXPIRE d 0", 1);
   c.expect(US, "FLUSHDB ; DBSIZE", 0);

@@ -27,7 +27,7 @@ import {
 } from "../../algorithms/version/dot.ts";
 import { fingerprintOf } from "../../algorithms/version/fingerprint.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
-import { unhiddenValues } from "../../algorithms/version/global-keys.ts";
+import { isGlobalKey, unhiddenValues } from "../../algorithms/version/global-keys.ts";
 import { winnerAmong } from "../../algorithms/version/last-writer.ts";
 import { mergeRecords } from "../../algorithms/version/reconcile.ts";
 import {
@@ -158,7 +158,9 @@ function changeValue(input: Input): ConditionalEvaluation | null {
   const { record, live, request, rules } = input;
   const applied = changeOf(request, live, rules.programs, rules.nowMs);
   const { after, costUs } = applied;
-  if (after === "same" || (after === null && live === null)) return unchanged(input, applied);
+  // A delete also replaces an expired global value, because its key would otherwise stay global.
+  const isCleared = request.change === "delete" && rules.hasGlobalKeys && isGlobalKey(record);
+  if (after === "same" || (after === null && live === null && !isCleared)) return unchanged(input, applied);
   if (rules.isDiskFull && storesMore(after, live)) return refused(input, OUT_OF_SPACE, costUs);
   if (applied.isExpiryOnly === true && after !== null)
     return changeTtl(input, after.expiryMs, unchanged(input, applied));
