@@ -2,7 +2,7 @@
  * Stops and restarts the members one by one, while popular clients write and read. No request
  * may fail, and no acknowledged write may be lost.
  */
-import { launcherOfSet, IS_NIGHTLY, LocalCluster } from "@kvorum/testkit";
+import { eventually, launcherOfSet, IS_NIGHTLY, LocalCluster } from "@kvorum/testkit";
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
 import { expect, onTestFinished, test } from "vitest";

@@ -319,7 +319,7 @@ describe.each<VirtualClusterOptions>([
     },
   ]);
   if (options.regions === 3)
-    describe("with a majority of regions", () =>
+    describe("with a majority of regions", () => {
       testPlanted([
         {
           bug: "a plain write of the proposer's region overtakes a lock",
@@ -333,5 +333,6 @@ describe.each<VirtualClusterOptions>([
           run: on(unfinishedIncrement),
           problem: /INCR hits/,
         },
-      ]));
+      ]);
+    });
 });

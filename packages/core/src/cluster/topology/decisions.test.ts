@@ -209,16 +209,16 @@ test("an upgrade waits for a takeover, and keeps the deciding region until it is
 });
 
 test("a namespace has global keys exactly while several regions store it", () => {
-  const place = (topology: Topology, names: string): Topology =>
-    ready(ready(changed(topology, { kind: "place", namespace: 1, regions: names.split("") })));
+  const placed = (topology: Topology, names: string): Topology =>
+    ready(ready(changed(topology, place(names))));
   const stateOf = ({ namespaces: [info] }: Topology) => [info?.hasGlobalKeys, info?.decision.regions];
   const cleaned = (topology: Topology): Topology =>
     topology.members.reduce((current, { id }) => withCleanupDone(current, id, 1) ?? current, topology);
   const configured = formed("abc", "siblings");
-  const two = cleaned(place(servingTopology(configured) ?? configured, "ab"));
-  const one = cleaned(place(two, "a"));
-  const twoAgain = place(one, "ac");
-  expect([two, one, twoAgain, place(twoAgain, "abc")].map(stateOf)).toEqual([
+  const two = cleaned(placed(servingTopology(configured) ?? configured, "ab"));
+  const one = cleaned(placed(two, "a"));
+  const twoAgain = placed(one, "ac");
+  expect([two, one, twoAgain, placed(twoAgain, "abc")].map(stateOf)).toEqual([
     [true, [1]],
     [undefined, [1]],
     [true, [1]],
