@@ -4,6 +4,7 @@
  */
 import { describe } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
+import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
 import { BUGS } from "./planted-bugs.fixture.ts";
@@ -162,6 +163,18 @@ function deleteInProposersRegion(c: Regions): void {
   c.check("the schedule cuts a region off before its commit", missed > 0, true);
 }
 
+/** Only the link between the proposer's region and the last one is cut. */
+function lockBeyondCutLink(c: Regions): void {
+  for (const near of [1, 2, 3]) for (const far of [7, 8, 9]) c.sim.cut(near, far);
+  c.sim.pass(3_500);
+  const keys = Array.from({ length: 6 }, (_, at) => `lock${at}`);
+  for (const [at, key] of keys.entries()) c.expect(1 + at, `SET ${key} held NX`, "OK");
+  c.settle();
+  for (const key of keys) c.expect(ASIA, `DEL ${key}`, 1);
+  c.heal();
+  c.expectEverywhere(`EXISTS ${keys.join(" ")}`, 0);
+}
+
 function ownWrites(c: Regions): void {
   for (let member = 1; member <= c.members; member++) {
     c.expect(member, `SET stock${member} 3 ; DECR stock${member}`, 2);
@@ -209,7 +222,7 @@ function plainKeysStayPlain(c: Regions): void {
   for (const key of "abcdefghi") c.expect(US, `SET ${key} 3`, "OK");
   c.expect(US, "MULTI ; DEL a ; SET a 4 ; EXPIRE b 900 ; EXPIRE none 900 ; DEL c ; EXEC", [1, "OK", 1, 0, 1]);
   c.expect(US, "EXPIRE d 0", 1);
-  c.expect(US, "FLUSHDB ; DBSIZE", 0);
+  c.expect(US, "FLUSHDB ; KEYS *", []);
 }
 
 function refusedAsWhole(c: Regions): void {
@@ -221,13 +234,14 @@ function refusedAsWhole(c: Regions): void {
   for (const write of [mset("5"), `DEL ${keys.join(" ")}`, "MULTI ; SET k0 5 ; EXPIRE k149 1 ; EXEC"])
     c.expect(US, write, /^-QUORUM one of the keys is global.*nothing was written/);
   c.expect(US, "FLUSHDB", /^-QUORUM one of the keys is global.*no keys were deleted/);
+  c.check("the flushes that status reports", c.sim.member(US).process?.api?.status().flushes, []);
   c.expect(
     US,
     `MGET ${keys.join(" ")}`,
     keys.map((key) => (key === "k149" ? "2" : "1")),
   );
   c.heal();
-  c.expect(US, "FLUSHDB ; DBSIZE", 0);
+  c.expect(US, "FLUSHDB ; KEYS *", []);
 }
 
 describe.each<VirtualClusterOptions>([
@@ -326,6 +340,12 @@ describe.each<VirtualClusterOptions>([
           patches: BUGS.overtakesLock,
           run: on(deleteInProposersRegion),
           problem: /asia NX/,
+        },
+        {
+          bug: "a conditional write does not go around a cut link",
+          patches: [patch("coordinator/write/commit.ts", "this.#relayAroundCut();", "")],
+          run: on(lockBeyondCutLink),
+          problem: /DEL lock/,
         },
         {
           bug: "a serial read of a plain value needs no round",

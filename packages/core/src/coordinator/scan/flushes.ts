@@ -148,7 +148,6 @@ export class Flushes {
     const { namespace } = flush.request;
     const startedMs = clock.readingMs();
     flush.activeMs = timers.nowMs();
-    yield* this.#remember({ namespace, startedMs, isFinished: false });
     if (this.#lacksDeciders(namespace))
       for (let page = yield* this.#scan(flush, 0); ; page = yield* this.#scan(flush, page.cursor)) {
         const deadlineMs = timers.nowMs() + limits.requestTimeoutMs;
@@ -158,7 +157,11 @@ export class Flushes {
     let cursor = 0;
     do {
       const page = yield* this.#scan(flush, cursor);
-      if (cursor === 0) throwUnlessOk(this.#quorumRefusal(flush.request) ?? OK);
+      if (cursor === 0) {
+        throwUnlessOk(this.#quorumRefusal(flush.request) ?? OK);
+        // A refused flush is not remembered, or `kvorum status` would advise flushing an intact namespace.
+        yield* this.#remember({ namespace, startedMs, isFinished: false });
+      }
       yield* inParallel(page.keys, CONCURRENT_DELETES, (key) => this.#delete(flush, key));
       cursor = page.cursor;
     } while (cursor !== 0);
