@@ -15,7 +15,7 @@ const GLOBAL = /^-QUORUM the key is global/;
 function renewedLock(c: Regions): void {
   c.expect(US, "SET lock us NX PX 8000", "OK");
   c.expect(US, "INCR hits", 1);
-  c.expect(US, "KV.DEFAULTS W each_quorum ; EXPIRE hits 900", 1);
+  c.expect(US, "KV.DEFAULTS W each_quorum ; EXPIRE hits 900 ; PERSIST hits", 1);
   c.settle();
   c.isolate(US);
   for (const renewal of ["PEXPIRE lock 60000", "SET lock us PX 60000", "PERSIST lock", "GETEX lock EX 60"])
