@@ -34,11 +34,9 @@ class Change extends ChosenWrite {
     this.sim.pass(3_000);
   }
 
+  /** The size of the longest ledger. A proposer's entries are copied to the other acceptors. */
   get ledgerEntries(): number {
-    return this.sim.members.reduce(
-      (sum, { process }) => sum + (process?.api?.status().conflicts.entries ?? 0),
-      0,
-    );
+    return Math.max(...this.sim.members.map(({ process }) => process?.api?.status().conflicts.entries ?? 0));
   }
 }
 

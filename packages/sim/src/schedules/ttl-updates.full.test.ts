@@ -343,9 +343,7 @@ testPlanted([
   {
     bug: "EXPIRE bypasses Paxos",
     problem: /EXEC: "OK", not "CONDITION"/,
-    patches: [
-      patch("coordinator/coordinator.ts", "w === QUORUM && placement.decidesHere(namespace)", "false"),
-    ],
+    patches: [patch("coordinator/coordinator.ts", "w === QUORUM && isLocal", "false")],
     run: onOneKey(readAfterExpireDuringTransaction),
   },
   {
