@@ -215,6 +215,18 @@ test.each<[string, Record<string, number>, string[] | null, string, string]>([
   expect(isRestored(catalog, LATEST)).toBe(ofCluster === "10-100");
 });
 
+test("a new region that never answers does not make the time before it was added unrestorable", () => {
+  const { layouts } = historyOf({ 0: ["a"], 50: ["a", "b"] }, null);
+  const history = {
+    ...NO_HISTORY,
+    layouts: layouts.map((layout, index) => ({
+      ...layout,
+      regions: ["a", "b"].map((name, id) => ({ name, firstId: id, lastId: id, isAdded: id <= index })),
+    })),
+  };
+  expect(periodsOf(stream("a", [10], 100, { history }))).toBe("10-50");
+});
+
 test("one region's backup can take over from another's", () => {
   const history = historyOf({ 0: ["a", "b"] }, null);
   expect(periodsOf([...stream("a", [10], 60, { history }), ...stream("b", [50], 100, { history })])).toBe(
