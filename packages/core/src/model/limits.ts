@@ -65,6 +65,8 @@ export interface Limits extends LimitSettings, DerivedLimits {
    * cannot bring back a key whose tombstone was removed. See `repair/tombstone-gc/tombstone-gc.ts`.
    */
   readonly recordAgeMsMax: number;
+  /** An acceptor completes a value itself if its commit has not arrived after this long. */
+  readonly completeAfterMs: number;
   /** Maximum memory for rounds of tombstone GC. They last for minutes, so this limits the purge rate. */
   readonly gcBytesMax: number;
   /** While a member is down, values that expired longer ago are replaced by tombstones to free space. */
@@ -151,6 +153,7 @@ export const DEFAULT_LIMITS: Limits = {
 
   timeoutMsMax: TIMEOUT_MS_MAX,
   recordAgeMsMax: 180_000,
+  completeAfterMs: 2_000,
   gcBytesMax: 128 * 1024 * 1024,
   expiredAgeMsMax: 3600 * 1000,
   readHedgeMs: 25,

@@ -11,6 +11,7 @@
  *   lack
  * - `0x30` hinted copies: target u32, storage key of a record that is kept on behalf of the target
  * - `0x38` acceptor state of conditional writes: same layout as records
+ * - `0x39` marks of the acceptor rows whose value may not be committed yet: same layout as records
  * - `0x40` metadata: name
  * - `0x48` journal marks: the last commit groups that the engine has applied and flushed
  *
@@ -43,6 +44,7 @@ const HINT_SPACES: Readonly<Record<HintKind, number>> = { reference: 0x28, regio
 const HINT_KINDS: readonly HintKind[] = ["reference", "region", "record"];
 const HINT_PREFIX_BYTES = 5;
 const ACCEPTOR_SPACE = 0x38;
+const UNFINISHED_SPACE = 0x39;
 const METADATA_SPACE = 0x40;
 const KEY_HASH_SEED = 0x6b76;
 
@@ -208,6 +210,15 @@ export function acceptorKey(storageKey: Bytes): Bytes {
 
 export function recordKeyOfAcceptorKey(key: Bytes): Bytes {
   return Uint8Array.from(key).fill(RECORD_SPACE, 0, 1);
+}
+
+/** The key of the mark for the acceptor row at `key`. `acceptorKey` is the inverse. */
+export function unfinishedKey(key: Bytes): Bytes {
+  return Uint8Array.from(key).fill(UNFINISHED_SPACE, 0, 1);
+}
+
+export function unfinishedSpace(): KeySpace {
+  return { from: new Uint8Array([UNFINISHED_SPACE]), to: new Uint8Array([UNFINISHED_SPACE + 1]) };
 }
 
 export function isAcceptorKey(storageKey: Bytes): boolean {

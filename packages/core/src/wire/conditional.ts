@@ -54,7 +54,7 @@ export interface ConditionalEnvelope {
   readonly after: number;
   /**
    * Forces Paxos to record the outcome even if the value does not change, because another copy of the request
-   * may be in flight, or another write may follow this one.
+   * may be in flight, or another write may follow this one. For a read, it forces a full round.
    */
   readonly mustRecord: boolean;
   /** The actor (`DecidingRegions.actorEpoch`) that the request is for. Outcomes end with their actor. */

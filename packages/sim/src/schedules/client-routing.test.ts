@@ -137,9 +137,7 @@ testPlanted([
   },
   {
     bug: "the last member of a region turns away clients that other regions can serve",
-    patches: [
-      { file: FILE, find: 'isLocal || !POLICIES[info.policy].hasSerialReads', replace: "true" },
-    ],
+    patches: [{ file: FILE, find: "isLocal || !POLICIES[info.policy].hasSerialReads", replace: "true" }],
     run: twoRegions,
     problem: /^the last member of a region/,
   },

@@ -179,6 +179,12 @@ export class KeyPlacement {
     return !this.isSuspended(namespace) && this.decisionOf(namespace).regions.includes(region);
   }
 
+  /** Whether the values that `member` of this region has accepted for the key may still count in a quorum. */
+  isAcceptor(member: MemberId, storageKey: Bytes): boolean {
+    const mayDecide = this.decidesHere(namespaceOfRecordKey(storageKey)) || this.isInTakeover(storageKey);
+    return mayDecide && this.holds(member, storageKey);
+  }
+
   /** Returns the Paxos acceptors of a key in each deciding region, for a member of one of those. */
   acceptorsOf(storageKey: Bytes): readonly Electorate[] {
     const namespace = namespaceOfRecordKey(storageKey);

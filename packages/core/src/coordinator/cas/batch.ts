@@ -30,8 +30,9 @@ export class Batch {
     return this.jobs.some(({ isProposed }) => isProposed);
   }
 
+  /** Whether all jobs are reads that a prepare without a ballot may answer. */
   get isRead(): boolean {
-    return this.jobs.every(({ isRead }) => isRead);
+    return this.jobs.every(({ isRead, envelope }) => isRead && !envelope.mustRecord);
   }
 
   /** The latest deadline of the jobs, in monotonic ms. */

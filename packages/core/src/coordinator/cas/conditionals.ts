@@ -89,12 +89,13 @@ export class Conditionals implements ConditionalDispatchHost {
     if (isFromClient(request)) counters.conditionals++;
     const storageKey = this.#checked(request, handler);
     if (storageKey === null) return;
-    if (request.change === "none") hotRequests.onRead(storageKey);
-    else if (request.change !== "join") hotRequests.onWrite(storageKey);
+    const isRead = request.change === "none" && request.isCompletion !== true;
+    if (isRead) hotRequests.onRead(storageKey);
+    else if (request.change !== "join" && request.change !== "none") hotRequests.onWrite(storageKey);
     const deadlineMs = timers.nowMs() + request.timeoutMs;
     const asked = { request, storageKey, requester: self, envelope: READ, deadlineMs, handler };
-    if (request.change !== "none") this.#send(asked);
-    else this.#readOr(asked, () => this.#send(asked));
+    if (isRead) this.#readOr(asked, () => this.#send(asked));
+    else this.#send(asked);
   }
 
   /**
@@ -209,9 +210,11 @@ export class Conditionals implements ConditionalDispatchHost {
    */
   #readOr(asked: Proposable, otherwise: () => void): void {
     const deps = this.#deps;
-    const { request, storageKey, handler } = asked;
+    const { request, storageKey, envelope, handler } = asked;
     const isRead =
-      request.change === "none" && deps.placement.decidersOfRecordKey(storageKey).includes(deps.self);
+      request.change === "none" &&
+      !envelope.mustRecord &&
+      deps.placement.decidersOfRecordKey(storageKey).includes(deps.self);
     if (!isRead || this.proposers.isBusy(storageKey)) otherwise();
     else if (deps.deciding.count >= deps.limits.operationsMax) this.#refuse(handler, QUEUE_FULL);
     else new FastSerialRead(deps, storageKey, new ConditionalJob(deps, asked), otherwise).start();

@@ -50,6 +50,8 @@ export interface ConditionalRequest extends ForwardedConditional {
    * such a request follows the latest one that is still unanswered.
    */
   readonly isPlainPut?: boolean;
+  /** Set for the serial read with which an acceptor completes a value. It always takes a full round. */
+  readonly isCompletion?: boolean;
 }
 
 /** Default fields of a `ConditionalRequest`: no condition, no change, and nothing in the reply. */

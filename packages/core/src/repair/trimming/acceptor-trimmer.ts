@@ -50,6 +50,8 @@ export interface AcceptorTrimmerDeps extends TrimRowDeps {
   readonly budget: Budget;
   readonly storage: Storage;
   readonly storable: () => OutcomeCode;
+  /** Called for a row that must keep its value, which no commit has followed. */
+  readonly onUnfinished: (key: Bytes) => void;
 }
 
 /** The timer fires this many times in `recordAgeMsMax`. */
@@ -233,6 +235,7 @@ export class AcceptorTrimmer extends Timer {
   *#trim(key: Bytes, scanned: AcceptorState): Task {
     const state = yield* trimRow(this.#deps, key, scanned, this.#oldest);
     if (!isTrimmed(state)) this.#dirty[slotOfRecordKey(key)] = 1;
+    if (state.record.length > 0) this.#deps.onUnfinished(key);
     this.trimmedBytes += payloadBytesOf(scanned) - payloadBytesOf(state);
   }
 }
