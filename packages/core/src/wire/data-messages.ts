@@ -22,7 +22,13 @@ import {
   u64,
   u8,
 } from "./codec.ts";
-import { CHANGES, CONDITIONS, DECISION_STATUSES, RETURN_MODES } from "./conditional.ts";
+import {
+  CHANGES,
+  CONDITIONS,
+  DECISION_STATUSES,
+  type ForwardedConditional,
+  RETURN_MODES,
+} from "./conditional.ts";
 import { message } from "./message.ts";
 import type { ForwardedWrite } from "./messages.ts";
 import type { RemoteReceipt } from "./receipt.ts";
@@ -122,34 +128,31 @@ export const encodeAccept = message(
 );
 export const encodeAccepted = message(59, "onAccepted", id, code, ballot);
 
-export const encodeConditional = message(
-  60,
-  "onConditional",
-  id,
-  deadline,
-  fields({
-    namespace,
-    key: shortBytes(),
-    condition: oneOf(CONDITIONS),
-    operand: bytes,
-    change: oneOf(CHANGES),
-    value: bytes,
-    type: valueType,
-    expiryMs: u64,
-    want: oneOf(RETURN_MODES),
-    wantReceipt: bool,
-  }),
-  fields({
-    id: u64,
-    floor: u64,
-    after: u64,
-    run: u32,
-    mustRecord: bool,
-    isFailover: bool,
-    carried: record,
-    wantsRecord: bool,
-  }),
-);
+const conditional = fields<ForwardedConditional>({
+  namespace,
+  key: shortBytes(),
+  condition: oneOf(CONDITIONS),
+  operand: bytes,
+  change: oneOf(CHANGES),
+  value: bytes,
+  type: valueType,
+  expiryMs: u64,
+  want: oneOf(RETURN_MODES),
+  wantReceipt: bool,
+});
+const envelope = fields({
+  id: u64,
+  floor: u64,
+  after: u64,
+  run: u32,
+  mustRecord: bool,
+  isFailover: bool,
+  carried: record,
+  wantsRecord: bool,
+});
+
+export const encodeConditional = message(60, "onConditional", id, deadline, conditional, envelope);
+export const encodeOffer = message(62, "onOffer", id, deadline, conditional, envelope);
 export const encodeConditionalDone = message(
   61,
   "onConditionalDone",

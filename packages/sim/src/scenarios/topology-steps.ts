@@ -7,7 +7,7 @@ import type { Script } from "./script.ts";
  * Requests a topology change at `member`, retrying until it succeeds. Throws if the change is invalid or
  * times out.
  */
-export function change({ sim }: Script, member: number, spec: TopologyRequest): void {
+export function change({ sim }: Pick<Script, "sim">, member: number, spec: TopologyRequest): void {
   let isDone = false;
   const ask = (code: string, text = ""): void => {
     if (code === "INVALID") throw new Error(`${spec.kind} is refused: ${text}`);

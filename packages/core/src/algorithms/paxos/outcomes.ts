@@ -106,6 +106,13 @@ export class Outcomes {
     return null;
   }
 
+  /** The members that have sent a request since the clock `since`. */
+  requestersSince(since: number): MemberId[] {
+    return [...this.#members].flatMap(([requester, { byId }]) =>
+      [...byId.keys()].some((id) => id >= since) ? requester : [],
+    );
+  }
+
   /** Whether a request that the member has sent after `id` has changed the key. */
   hasWriteAfter(requester: MemberId, id: number): boolean {
     return [...(this.#members.get(requester)?.byId ?? [])].some(

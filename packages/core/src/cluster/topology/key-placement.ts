@@ -171,6 +171,15 @@ export class KeyPlacement {
     return regions.length > 1 || (from !== undefined && !this.isSuspended(namespace));
   }
 
+  /**
+   * Whether a conditional write takes only two round trips between regions (design/regions.md#two-round-trips).
+   * Not in a takeover, where the loss of one region can void the values that the others have accepted.
+   */
+  hasShortRounds(namespace: NamespaceId): boolean {
+    const { regions, from } = this.decisionOf(namespace);
+    return regions.length > 1 && from === undefined && this.hasGlobalKeys(namespace);
+  }
+
   /** Whether this region decides conditional writes of a namespace, alone or with others. */
   decidesHere(namespace: NamespaceId): boolean {
     const { region } = this.#topology;

@@ -55,6 +55,8 @@ export class Attempt {
   /** `proposal` is set when ACCEPT is sent, and `commit` when a majority has accepted it. */
   proposal: Proposal | null = null;
   commit: Commit | null = null;
+  /** Whether the batch has jobs that arrived after PREPARE was sent. Only a full round may answer those. */
+  #hasLateJobs = false;
 
   constructor(ballot: Ballot, own: Bytes | null) {
     this.ballot = ballot;
@@ -67,11 +69,18 @@ export class Attempt {
     const { ballot, promises } = this;
     const base = promises.base();
     const rules = batchRules(deps, acceptors, ballot, promises.actorFloor);
-    const plan = planOf(base, promises.outcomes, batch.jobs, rules);
+    let plan = planOf(base, promises.outcomes, batch.jobs, rules);
+    // Requests that have arrived meanwhile can join a round that is needed anyway. They carry the plain writes
+    // of their regions, and the accept phase shows that no other proposer has written since.
+    const isOpen = plan.needsRound && !plan.isFull && isBallot(ballot) && !batch.hasProposed;
+    if (isOpen && deps.placement.hasShortRounds(acceptors.namespace) && batch.takeQueued()) {
+      this.#hasLateJobs = true;
+      plan = planOf(base, promises.outcomes, batch.jobs, rules);
+    }
     if (plan.isFull) batch.keepFirst(plan.evaluations.length);
     if (plan.evaluations.length < batch.jobs.length) return { next: "postpone", plan };
     if (!acceptors.agreeOnExpiry(base, plan)) return { next: "reopen", plan };
-    if (!plan.needsRound && promises.isClean) return { next: "answer", plan };
+    if (!plan.needsRound && !this.#hasLateJobs && promises.isClean) return { next: "answer", plan };
     if (!isBallot(ballot)) return { next: "prepare", plan };
     const isUnconfirmed = rules.actorFloor > promises.actorFloor && addsActor(base, plan);
     if (isUnconfirmed && mayAwaitConfirmation(deps, batch, rules.actorFloor))

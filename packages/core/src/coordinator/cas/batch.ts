@@ -13,6 +13,8 @@ export class Batch {
   /** The failed attempts, and the longest time that an acceptor took to answer. Both set the backoff. */
   failures = 0;
   answerMs = 0;
+  /** Whether a proposal has left out a reply for its size, so that only this proposer can give it. */
+  hasUnrecordedReply = false;
   readonly #queue: ConditionalJob[];
 
   /** Takes jobs from the head of `queue`, skipping ended ones. The batch is empty only if none is left. */
@@ -33,6 +35,18 @@ export class Batch {
   /** Whether all jobs are reads that a prepare without a ballot may answer. */
   get isRead(): boolean {
     return this.jobs.every(({ isRead, envelope }) => isRead && !envelope.mustRecord);
+  }
+
+  /** Whether the requesters can take all jobs to another region without losing anything. */
+  get mayGiveWay(): boolean {
+    return !this.hasUnrecordedReply && this.jobs.every(({ isOffer }) => isOffer);
+  }
+
+  /** Adds the jobs that have been queued since the batch began. Returns whether there were any. */
+  takeQueued(): boolean {
+    const { length } = this.jobs;
+    this.jobs = [...this.jobs, ...this.#queue.splice(0, BATCH_MAX - length).filter(({ isDone }) => !isDone)];
+    return this.jobs.length > length;
   }
 
   /** The latest deadline of the jobs, in monotonic ms. */

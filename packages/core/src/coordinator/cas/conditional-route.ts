@@ -12,17 +12,18 @@
  */
 import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
+import { PROTOCOL_OFFERS } from "../../model/protocol.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
 import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import type { ConditionalOutcome } from "../../wire/conditional.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
+import { fullDisksLast } from "../operation/disk-space.ts";
 import { quorumRefusal } from "../operation/quorum-refusal.ts";
 import type { Refusal } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { ConditionalRequest } from "../request/conditional.ts";
 import type { GetResult } from "../request/request.ts";
 import { outcomeAfter, storeDecided } from "./decided-record.ts";
-import { proposersOf } from "./deciding-regions.ts";
 
 export interface RoutedRequest {
   readonly request: ConditionalRequest;
@@ -56,8 +57,23 @@ export class ConditionalRoute {
 
   /** The members to ask, in order. */
   get proposers(): readonly MemberId[] {
+    return fullDisksLast(this.#deps, this.#deps.placement.decidersOfRecordKey(this.#asked.storageKey));
+  }
+
+  /**
+   * The proposers of this region to which the request can be offered before it travels to the first region
+   * (design/regions.md#two-round-trips). Empty in the first region, and in one that does not decide.
+   */
+  get nearProposers(): readonly MemberId[] {
+    const { self, placement, peers } = this.#deps;
     const { request, storageKey } = this.#asked;
-    return proposersOf(this.#deps, storageKey, request.change === "none");
+    if (!placement.spansRegions(request.namespace)) return [];
+    const replicas = placement.replicasOfRecordKey(storageKey);
+    if (replicas.includes(placement.decidersOfRecordKey(storageKey)[0] ?? 0)) return [];
+    return this.proposers.filter(
+      (member) =>
+        replicas.includes(member) && (member === self || peers.protocolOf(member) >= PROTOCOL_OFFERS),
+    );
   }
 
   /** See `ConditionalEnvelope.carried`. */

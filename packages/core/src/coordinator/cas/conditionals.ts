@@ -93,7 +93,15 @@ export class Conditionals implements ConditionalDispatchHost {
     if (isRead) hotRequests.onRead(storageKey);
     else if (request.change !== "join" && request.change !== "none") hotRequests.onWrite(storageKey);
     const deadlineMs = timers.nowMs() + request.timeoutMs;
-    const asked = { request, storageKey, requester: self, envelope: READ, deadlineMs, handler };
+    const asked = {
+      request,
+      storageKey,
+      requester: self,
+      envelope: READ,
+      isOffer: false,
+      deadlineMs,
+      handler,
+    };
     if (isRead) this.#readOr(asked, () => this.#send(asked));
     else this.#send(asked);
   }
@@ -108,6 +116,7 @@ export class Conditionals implements ConditionalDispatchHost {
     deadline: number,
     borrowed: ForwardedConditional,
     given: ConditionalEnvelope,
+    isOffer: boolean,
   ): void {
     const { self, clock, timers, placement, topology } = this.#deps;
     const handler = new RemoteConditionalHandler(this.#deps, peer, id);
@@ -149,35 +158,21 @@ export class Conditionals implements ConditionalDispatchHost {
       storageKey,
       requester: peer,
       envelope: { ...given, carried },
+      isOffer,
       deadlineMs,
       handler,
     };
-    this.#readOr(asked, () =>
-      this.#isNearestRead(asked) ? this.#send(asked) : this.#reservations.submit(asked),
-    );
+    this.#readOr(asked, () => this.#reservations.submit(asked));
   }
 
-  /**
-   * Whether a serial read was sent here only because this member is the nearest acceptor. Such a read is
-   * passed on to the key's usual proposer, because proposing it here would make the two compete. A read that
-   * carries the record of another region is not, because it would lose that record.
-   */
-  #isNearestRead({ request, storageKey, requester, envelope }: Proposable): boolean {
-    const { self, placement, topology } = this.#deps;
-    if (request.change !== "none" || placement.decisionOfRecordKey(storageKey).regions.length === 1)
-      return false;
-    if (envelope.carried.length > 0 && regionOf(topology, requester) !== topology.region) return false;
-    const deciders = placement.decidersOfRecordKey(storageKey);
-    return deciders.includes(self) && !deciders.includes(requester);
-  }
-
-  proposeHere(ask: ConditionalDispatch, envelope: ConditionalEnvelope): void {
+  proposeHere(ask: ConditionalDispatch, envelope: ConditionalEnvelope, isOffer: boolean): void {
     const { request, storageKey, deadlineMs } = ask;
     this.#reservations.submit({
       request,
       storageKey,
       requester: this.#deps.self,
       envelope,
+      isOffer,
       deadlineMs,
       handler: ask,
     });
@@ -238,7 +233,7 @@ export class Conditionals implements ConditionalDispatchHost {
 
   #pendingOf(key: Bytes): PendingConditionals {
     const hash = keyHash(key);
-    const pending = this.#pending.get(key, hash) ?? { key, hash, open: [], ids: [] };
+    const pending = this.#pending.get(key, hash) ?? { key, hash, open: [], ids: [], hasLeftRegion: false };
     this.#pending.set(pending);
     return pending;
   }

@@ -1,23 +1,9 @@
-/** Selects proposers in a key's deciding regions, estimates their latency, and explains a takeover. */
+/** Estimates the latency of a key's deciding regions, and explains a takeover. */
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Peers } from "../../replication/replica/peers.ts";
 import { namesOfRegions } from "../../algorithms/ring/regions.ts";
 import type { CoordinatorDeps } from "../operation/coordination.ts";
-import { fullDisksLast } from "../operation/disk-space.ts";
-
-/**
- * The members to ask, in order. Any acceptor can serve a read of an idle key, so a member that is not an
- * acceptor tries its own region first.
- */
-export function proposersOf(deps: CoordinatorDeps, storageKey: Bytes, isRead: boolean): readonly MemberId[] {
-  const { self, placement } = deps;
-  const deciders = fullDisksLast(deps, placement.decidersOfRecordKey(storageKey));
-  if (!isRead || placement.decisionOfRecordKey(storageKey).regions.length === 1 || deciders.includes(self))
-    return deciders;
-  const near = placement.replicasOfRecordKey(storageKey).filter((member) => deciders.includes(member));
-  return [...new Set([...near, ...deciders])];
-}
 
 /** The longest round trip to any of these members that can be reached, in ms. */
 export function farthestMs(peers: Peers, members: readonly MemberId[]): number {

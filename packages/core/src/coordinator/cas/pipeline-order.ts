@@ -11,6 +11,8 @@ export interface PendingConditionals extends ByteKeyed {
   readonly open: PipelinePlace[];
   /** Request IDs of the writes in `open`, ascending. A write is missing here until its ID has been issued. */
   readonly ids: number[];
+  /** Whether an offer has failed. Later writes are then not offered, so that they meet the earlier ones. */
+  hasLeftRegion: boolean;
 }
 
 export interface PipelinedRequest {

@@ -9,7 +9,7 @@
  * 4. *Commit*: replicate the record, fsynced at a majority, and answer the jobs.
  *
  * Where several regions decide, "a majority" means a majority of the replicas in a majority of them
- * (`algorithms/quorum/regions.ts`).
+ * (`algorithms/quorum/regions.ts`). The commit of a global key waits only for this region.
  *
  * If no job writes anything, the prepare may be all that is needed: when a majority holds the same record and
  * has accepted nothing newer, that record is the answer. Otherwise a full round runs with the current record,
@@ -25,12 +25,13 @@ import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { Epoch } from "../../model/topology.ts";
 import { type Ballot, NO_BALLOT, compareBallots } from "../../algorithms/paxos/ballot.ts";
+import { regionOf } from "../../algorithms/ring/regions.ts";
 import { latestClock } from "../../algorithms/version/record.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
-import { lingerMs, lingerTarget } from "../operation/linger.ts";
+import { distantLingerMs, lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { Commit } from "../write/commit.ts";
 import { Acceptors } from "./acceptors.ts";
@@ -38,6 +39,7 @@ import { Attempt, type Proposal } from "./attempt.ts";
 import { backoffMs } from "./backoff.ts";
 import { BATCH_MAX, Batch } from "./batch.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
+import { GAVE_WAY, givesWay } from "./giving-way.ts";
 import { type ProposalPlan, answerAll, refuseAll } from "./plan.ts";
 
 /**
@@ -134,8 +136,13 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     if (!placement.decidesHere(namespace)) return this.#refuse("QUORUM", DECIDED_ELSEWHERE);
     if (disk.isStalled && !hasProposed) return this.#refuse(STALLED.code, STALLED.text);
     if (shortage !== null && !hasProposed) return this.#refuse("QUORUM", shortage);
+    if (this.#givesWay) return this.#refuse("QUORUM", GAVE_WAY);
     this.#enter("opening");
     store.withEntry(this.#key, true, this, this.id);
+  }
+
+  get #givesWay(): boolean {
+    return givesWay(this.deps, this.#acceptors, this.#batch, this.#outbid);
   }
 
   onEntry(tag: number, entry: KeyEntry): void {
@@ -232,6 +239,10 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     this.#attempt.proposal = { plan, record };
     for (const [i, evaluation] of plan.evaluations.entries())
       if (plan.jobs[i]?.isRead === false) plan.jobs[i].proposed.push(evaluation);
+    this.#batch.hasUnrecordedReply ||= plan.jobs.some(
+      ({ isOffer, requester, envelope }) =>
+        isOffer && plan.outcomes.find(requester, envelope.id)?.isLeftOut === true,
+    );
     this.#enter("accepting");
     const proposal = { ballot, outcomes: plan.outcomes.encode(), record };
     this.#askAll((replica) => this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal));
@@ -265,15 +276,20 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   }
 
   #answer(plan: ProposalPlan): void {
-    const { timers } = this.deps;
+    const { timers, topology, placement } = this.deps;
     const batch = this.#batch;
-    const target = Math.min(lingerTarget(batch.jobs.length, this.#queue.length), BATCH_MAX);
+    const isDistant =
+      placement.hasShortRounds(this.#acceptors.namespace) &&
+      batch.jobs.some(({ requester }) => regionOf(topology, requester) !== topology.region);
+    const target = isDistant
+      ? BATCH_MAX
+      : Math.min(lingerTarget(batch.jobs.length, this.#queue.length), BATCH_MAX);
     answerAll(this.deps, plan, this.#endCommit());
     if (this.#phase.name !== "committing" || this.#queue.length >= target) return this.start();
     batch.jobs = [];
     this.#enter("lingering");
     this.#phase.lingersFor = target;
-    timers.after(this, lingerMs(timers.nowMs() - batch.beganMs));
+    timers.after(this, (isDistant ? distantLingerMs : lingerMs)(timers.nowMs() - batch.beganMs));
   }
 
   /** Fails all jobs of the batch and begins the next one. Proposed jobs end in `UNKNOWN` (`refuseAll`). */
@@ -335,7 +351,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     else if (poll.isReached) {
       this.#enter("committing");
       this.#commit();
-    } else if (poll.isLost && (isContested || this.#batch.hasProposed)) this.#backOff();
+    } else if (poll.isLost && isContested && this.#givesWay) this.#refuse("QUORUM", GAVE_WAY);
+    else if (poll.isLost && (isContested || this.#batch.hasProposed)) this.#backOff();
     else if (poll.isLost) this.#refuse(refusal, "");
   }
 
