@@ -316,7 +316,11 @@ describe.each<VirtualClusterOptions>([
     {
       bug: "a conditional write misses the plain writes of its client",
       patches: BUGS.carriesNothing,
-      run: on(ownWrites),
+      // Among three deciding regions, the client's own usually answers the prepare, which hides the bug.
+      run: (code) => [
+        ...on(ownWrites)(code),
+        ...(options.regions === 2 ? [] : on(ownWrites, { regions: 2 })(code)),
+      ],
       problem: /DECR/,
     },
     {

@@ -11,7 +11,7 @@ const ROUND_TRIP_US = 80_000;
 
 function roundTrips(c: Regions, member: number, commands: string): number {
   const beganUs = c.nowUs();
-  expect(String(c.ask(member, commands))).not.toMatch(/^-/);
+  expect(JSON.stringify(c.ask(member, commands))).not.toMatch(/^"-/);
   return Math.round((c.nowUs() - beganUs) / ROUND_TRIP_US);
 }
 
@@ -90,10 +90,7 @@ test("a reply that is too large to record reaches its client although regions co
       [ASIA, `GETSET large${round} ${value}`],
       [US, `GETSET large${round} ${value}`, 10_000 * round],
     ]);
-    expect(replies.map((reply) => String(reply).slice(0, 80))).toEqual([
-      value.slice(0, 80),
-      value.slice(0, 80),
-    ]);
+    expect(replies.filter((reply) => reply !== value)).toEqual([]);
   }
 });
 

@@ -78,7 +78,11 @@ class Destroyed extends Regions {
   /** Checks that plain reads in both surviving regions find the write after `ms`. */
   expectAfter(ms: number): string[] {
     this.sim.pass(ms);
-    for (const region of [this.informed, this.unaware]) this.expect(region.at(-1) ?? 0, "GET lock", "mine");
+    const { members } = this.sim.latestTopology;
+    const isThere = (member: number): boolean =>
+      members.some(({ id, state }) => id === member && state !== "left");
+    for (const region of [this.informed, this.unaware])
+      this.expect(region.find(isThere) ?? 0, "GET lock", "mine");
     return this.problems;
   }
 }
@@ -169,7 +173,7 @@ testPlanted([
   { bug: "nobody completes the write", patches: [NEVER_COMPLETED], run: alone, problem: /GET lock/ },
   {
     bug: "a restart forgets the write",
-    patches: [patch(FILE, "if (entry.isStored || ", "if (true || ")],
+    patches: [patch(FILE, "if (entry.isMarked || ", "if (true || ")],
     run: powerFailure,
     problem: /GET lock/,
   },
@@ -183,7 +187,9 @@ testPlanted([
   { bug: "a move hides the write", patches: [NEVER_COMPLETED], run: moved, problem: /GET lock/ },
   {
     bug: "a snapshot does not wait for the write",
-    patches: [patch("backup/changes/export-page.ts", "if (missed.length === 0)", "if (true)")],
+    patches: [
+      patch("backup/changes/export-page.ts", "if (page === null || !awaited", "if (true || !awaited"),
+    ],
     run: snapshot,
     problem: /the snapshot/,
   },

@@ -32,9 +32,10 @@ type Coverage = "all" | "some" | "none";
 
 /**
  * The members that count: those that this member reaches, those that it reaches over steady links, either of
- * these in its region only, or the silent ones of its region.
+ * these in its region only, those that it reaches over steady links in the deciding regions, or the silent ones
+ * of its region.
  */
-type Among = "reached" | "steady" | "reached here" | "steady here" | "silent";
+type Among = "reached" | "steady" | "reached here" | "steady here" | "steady deciders" | "silent";
 
 /** A member reports itself as impaired after this long without a quorum. Every start has a shorter gap. */
 const IMPAIRED_AFTER_MS = 1_000;
@@ -78,12 +79,17 @@ export class ClientRouting {
   }
 
   #currentImpairment(): number {
-    const { topology, isRefusing } = this.#deps;
+    const { topology, placement, isRefusing } = this.#deps;
     this.#refresh();
     // A disk that stalls again and again must not win its clients back in between.
     if (this.#reachesAll || (isRefusing() && !this.#hasUnsteadyLinks)) return 0;
+    // Behind an unsteady uplink, plain keys still work, but conditional writes should be proposed elsewhere.
     const lacksQuorum = ({ id }: NamespaceInfo): boolean =>
-      this.#coverage("steady here", id) !== "all" || this.#coverage("steady", id) !== "all";
+      this.#coverage("steady here", id) !== "all" ||
+      this.#coverage("steady", id) !== "all" ||
+      (this.#hasUnsteadyLinks &&
+        placement.spansRegions(id) &&
+        this.#coverage("steady deciders", id) !== "all");
     if (!topology.namespaces.some(lacksQuorum)) return 0;
     return 1 + topology.namespaces.filter(({ id }) => this.#coverage("steady", id) === "none").length;
   }
@@ -200,7 +206,7 @@ export class ClientRouting {
 
   #hasQuorum(among: Among, info: NamespaceInfo, slot: number): boolean {
     const { topology, placement, peers } = this.#deps;
-    const needsSteady = among === "steady" || among === "steady here";
+    const needsSteady = among.startsWith("steady");
     const counts = (id: MemberId): boolean =>
       among === "silent"
         ? peers().isSilent(id)
@@ -209,8 +215,8 @@ export class ClientRouting {
       const replicas = placement.replicasIn(region, info.id, slot);
       return replicas.filter(counts).length > replicas.length / 2;
     };
-    const isLocal = among !== "reached" && among !== "steady";
-    if (isLocal || !POLICIES[info.policy].hasSerialReads) return hasMajority(topology.region);
+    const isForReads = (among === "reached" || among === "steady") && POLICIES[info.policy].hasSerialReads;
+    if (!isForReads && among !== "steady deciders") return hasMajority(topology.region);
     const { regions } = placement.decisionOf(info.id);
     return regions.filter(hasMajority).length > regions.length / 2;
   }

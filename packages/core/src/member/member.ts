@@ -316,6 +316,7 @@ export class Member implements MemberApi, LinkInputs, PeerEvents {
   #onCommitted(key: Bytes, record: Bytes): void {
     this.#background.tombstoneGc.onCommitted(key, record);
     this.#background.joins.onCommitted(key, record);
+    this.#background.unfinished.onCommitted(key, record);
   }
 
   #onAdopted(): void {

@@ -108,7 +108,8 @@ test("a stopped flush is no longer reported once its namespace is deleted", () =
   const request = { name: "cache", policy: "siblings", n: 3, timeoutMs: 2_000 } as const;
   cluster.at(1).member?.createNamespace(request, { onNamespaceCreated: () => undefined }, 0);
   cluster.run(1_000);
-  const answer = askFlush(cluster, 1, { namespace: 2, isAwaited: () => false });
+  cluster.wait(cluster.put(1, "key", "value", { namespace: 2 }));
+  const answer = askFlush(cluster, 1, { namespace: 2, isAwaited: () => stateAt(cluster, 1) === undefined });
   expect([cluster.wait(answer), stateAt(cluster, 1)]).toEqual([
     "TIMEOUT the client has closed its connection; no keys were deleted",
     "stopped",

@@ -16,7 +16,8 @@ const INCREMENT = { change: "apply", value: "increment 1" } as const;
  * now on.
  */
 function started(): { cluster: TestCluster; key: string; sent: string[] } {
-  const cluster = new TestCluster(3);
+  // No acceptor completes a value, so that only the test begins rounds.
+  const cluster = new TestCluster(3, { completeAfterMs: 3_600_000 });
   const key = keyAt(cluster, 1, 2);
   cluster.set(1, key, "1");
   const sent: string[] = [];

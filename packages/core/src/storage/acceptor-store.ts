@@ -11,7 +11,7 @@ import { SlotTable } from "../base/slot-table.ts";
 import type { Epoch } from "../model/topology.ts";
 import type { Durability, Storage, StorageError, StorageHandler } from "../ports/storage.ts";
 import type { SlotRange } from "../algorithms/ring/placement.ts";
-import { type Ballot, compareBallots } from "../algorithms/paxos/ballot.ts";
+import { compareBallots } from "../algorithms/paxos/ballot.ts";
 import {
   type AcceptorState,
   NEW_ACCEPTOR,
@@ -92,9 +92,6 @@ export class AcceptorStore implements StorageHandler {
   onWritten: (key: Bytes) => void = () => undefined;
   /** Called when `trimWith` has stored a row without its value. `outcomes` are what remains in the row. */
   onTrimmed: (key: Bytes, outcomes: Bytes) => void = () => undefined;
-  /** Called before `accept` appends the value of `ballot`, and when `trimWith` has stored its commit. */
-  onAccepting: (key: Bytes, ballot: Ballot) => void = () => undefined;
-  onValueCommitted: (key: Bytes, ballot: Ballot) => void = () => undefined;
 
   constructor(storage: Storage, cacheBytesMax: number, epochs: AcceptorEpochs, floor: number) {
     this.#storage = storage;
@@ -172,12 +169,6 @@ export class AcceptorStore implements StorageHandler {
     this.#append(key, state, "fsync", { onDurable });
   }
 
-  /** Like `put`, for a proposal that this acceptor votes for, as opposed to the copy of a row. */
-  accept(key: Bytes, state: AcceptorState, handler: AcceptorHandler): void {
-    this.onAccepting(key, state.accepted);
-    this.put(key, state, handler);
-  }
-
   /** The key's state if it is in memory and not corrupt, otherwise null. */
   peek(key: Bytes): AcceptorState | null {
     const hash = keyHash(key);
@@ -194,10 +185,7 @@ export class AcceptorStore implements StorageHandler {
     const key = acceptorKey(storageKey);
     const state = this.peek(key);
     if (state === null || state.record.length === 0 || !supersedes(record, state.record)) return;
-    const onDurable = (): void => {
-      this.onTrimmed(key, state.outcomes);
-      this.onValueCommitted(key, state.accepted);
-    };
+    const onDurable = (): void => this.onTrimmed(key, state.outcomes);
     this.#append(key, state, durability, { onDurable }, { ...state, record: EMPTY_BYTES });
   }
 

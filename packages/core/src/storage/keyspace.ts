@@ -212,9 +212,9 @@ export function recordKeyOfAcceptorKey(key: Bytes): Bytes {
   return Uint8Array.from(key).fill(RECORD_SPACE, 0, 1);
 }
 
-/** The key of the mark for the acceptor row at `key`. `acceptorKey` is the inverse. */
-export function unfinishedKey(key: Bytes): Bytes {
-  return Uint8Array.from(key).fill(UNFINISHED_SPACE, 0, 1);
+/** The key of the mark for a record's acceptor row. `recordKeyOfAcceptorKey` is its inverse too. */
+export function unfinishedKey(storageKey: Bytes): Bytes {
+  return Uint8Array.from(storageKey).fill(UNFINISHED_SPACE, 0, 1);
 }
 
 export function unfinishedSpace(): KeySpace {

@@ -67,6 +67,7 @@ class Scenario {
       if (oneIn(this.#random, 4)) {
         this.#withoutRegion(false);
         this.#awaitPurge();
+        this.#keys.allowKeptCopies();
         this.#round();
       }
       if (this.#regions.length < 3) this.#demand(this.#keys.readAll(sim.memberIds));

@@ -35,6 +35,7 @@ export class StrongKeys implements SerialStage {
   /** Keys that no client writes again, so that nothing hides the loss of their last write. */
   readonly #quiet: string[] = [];
   readonly #scanProblems: string[] = [];
+  #mayKeepCopies = false;
 
   constructor(script: Script, random: Prng) {
     this.#script = script;
@@ -105,12 +106,27 @@ export class StrongKeys implements SerialStage {
     );
   }
 
+  /**
+   * Call before a second loss of data. A copy from before the first one is never discarded automatically, so the
+   * operator may have to keep it, and accepts that deleted keys reappear (design/recovery.md#last-copies).
+   */
+  allowKeptCopies(): void {
+    this.#mayKeepCopies = true;
+  }
+
+  #mayReappear(key: string): boolean {
+    const isDeleted = this.serial.some((each) => each.key === key && each.action.kind === "delete");
+    return this.#mayKeepCopies && this.#script.reported("copy-kept") > 0 && isDeleted;
+  }
+
   judge(): string[] {
     const shared = this.#holders.filter((one, at) =>
       this.#holders.slice(0, at).some(({ untilUs }) => one.fromUs < Math.min(untilUs, one.untilUs)),
     );
     return [
-      ...checkLinearizability({ operations: this.serial }).map(({ key, text }) => `${key}: ${text}`),
+      ...checkLinearizability({ operations: this.serial })
+        .filter(({ key }) => !this.#mayReappear(key))
+        .map(({ key, text }) => `${key}: ${text}`),
       ...this.#scanProblems,
       ...shared.map(({ fromUs }) => `the lock has two holders at ${seconds(fromUs)} s`),
       ...this.serial
@@ -128,7 +144,7 @@ export class StrongKeys implements SerialStage {
       for (const { key, endedUs } of acknowledged.filter(({ action }) => action.kind === "compare-and-set")) {
         const deletes = this.serial.filter((each) => each.key === key && each.action.kind === "delete");
         const isDeleted = deletes.some((each) => acknowledged.includes(each) && each.invokedUs > endedUs);
-        if (listed.includes(key) ? isDeleted : deletes.length === 0)
+        if (listed.includes(key) ? isDeleted && !this.#mayReappear(key) : deletes.length === 0)
           this.#scanProblems.push(
             `a scan at member ${member} is wrong about ${key} at ${seconds(this.nowUs)} s`,
           );

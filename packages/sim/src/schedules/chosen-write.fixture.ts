@@ -56,7 +56,9 @@ export class ChosenWrite {
   constructor(code: CoreCode, options: Partial<SimConfig> = {}, key?: string) {
     const { members = 6 } = options;
     const limits = { ...DEFAULT_LIMITS, timeoutMsMax: 10_000, recordAgeMsMax: 30_000 };
-    this.script = new Script({ members, code, change: { replicas: 3, regions: 2, limits, ...options } });
+    const shape = { replicas: 3, regions: 2, limits, ...options };
+    // The acceptors would otherwise complete the write, before the schedule has shown whether it is kept.
+    this.script = new Script({ members, code, change: shape, limits: { completeAfterMs: 36_000_000 } });
     this.sim = this.script.sim;
     this.sim.boot();
     this.until("the cluster", () => this.sim.isFullyUp(this.sim.memberIds));

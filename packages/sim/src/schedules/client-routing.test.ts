@@ -137,7 +137,7 @@ testPlanted([
   },
   {
     bug: "the last member of a region turns away clients that other regions can serve",
-    patches: [{ file: FILE, find: "isLocal || !POLICIES[info.policy].hasSerialReads", replace: "true" }],
+    patches: [{ file: FILE, find: '!isForReads && among !== "steady deciders"', replace: "true" }],
     run: twoRegions,
     problem: /^the last member of a region/,
   },

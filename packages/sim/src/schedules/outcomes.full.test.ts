@@ -42,7 +42,7 @@ const TAKES_ANSWER_WITHOUT_REPLY = patch(PLAN, 'return "without-reply"', 'return
 const ANSWERS_WHAT_IT_FINDS = [
   patch(
     "coordinator/cas/attempt.ts",
-    "!plan.needsRound && promises.isClean",
+    "!plan.needsRound && !this.#hasLateJobs && promises.isClean",
     "plan.evaluations.every(({ clock, written }) => clock !== 0 && written === null)",
   ),
   CALLS_ALL_RECORDED,

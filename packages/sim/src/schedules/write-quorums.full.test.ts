@@ -69,7 +69,7 @@ function mixedRounds(code: CoreCode): string[] {
     for (const ended of writes) writers.expect(policy, ended()?.code, "OK");
     sim.isolate(sim.regionOf(12));
     const regions = writers.put(1, QUORUM)()?.receipt?.regions.length ?? 0;
-    writers.expect(`under ${policy}, a receipt names several regions`, regions > 1, policy !== "merge");
+    writers.expect(`under ${policy}, a receipt names several regions`, regions > 1, policy === "strong");
     return writers.problems;
   });
 }

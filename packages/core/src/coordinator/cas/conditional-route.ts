@@ -62,18 +62,35 @@ export class ConditionalRoute {
 
   /**
    * The proposers of this region to which the request can be offered before it travels to the first region
-   * (design/regions.md#two-round-trips). Empty in the first region, and in one that does not decide.
+   * (design/regions.md#two-round-trips). Empty in the first region, in one that does not decide, and behind an unsteady uplink.
    */
   get nearProposers(): readonly MemberId[] {
-    const { self, placement, peers } = this.#deps;
+    const { self, placement, peers, routing } = this.#deps;
     const { request, storageKey } = this.#asked;
     if (!placement.spansRegions(request.namespace)) return [];
     const replicas = placement.replicasOfRecordKey(storageKey);
     if (replicas.includes(placement.decidersOfRecordKey(storageKey)[0] ?? 0)) return [];
-    return this.proposers.filter(
-      (member) =>
-        replicas.includes(member) && (member === self || peers.protocolOf(member) >= PROTOCOL_OFFERS),
+    const reachable = this.proposers.filter((member) => member === self || peers.reachable(member));
+    return routing
+      .leastImpaired(reachable)
+      .filter((member) => replicas.includes(member) && this.takesOffers(member));
+  }
+
+  /**
+   * Behind an unsteady uplink: the proposers of the healthy regions, whose own clients use the first of them.
+   * Otherwise empty. Each falls silent now and then, so all are included as long as one can be reached.
+   */
+  get distantProposers(): readonly MemberId[] {
+    const { self, placement, peers, routing } = this.#deps;
+    if (routing.impairment === 0 || !placement.spansRegions(this.#asked.request.namespace)) return [];
+    const best = routing.leastImpaired(
+      this.proposers.filter((id) => id === self || peers.reachable(id) || peers.unsteady.includes(id)),
     );
+    return peers.unsteady.includes(best[0] ?? 0) && best.some((id) => peers.reachable(id)) ? best : [];
+  }
+
+  takesOffers(member: MemberId): boolean {
+    return member === this.#deps.self || this.#deps.peers.protocolOf(member) >= PROTOCOL_OFFERS;
   }
 
   /** See `ConditionalEnvelope.carried`. */

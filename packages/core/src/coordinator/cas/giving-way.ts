@@ -1,7 +1,7 @@
 /**
- * Decides when a proposer leaves the requests that its own region has offered it to the first reachable region
- * (design/regions.md#two-round-trips). Proposers in several regions would preempt each other for as long as a
- * key is hot. This affects only speed: any proposer may decide any request.
+ * Decides when a proposer leaves the requests that it was offered to the first reachable region
+ * (design/regions.md#two-round-trips): if a region other than theirs is using the key. Proposers in several
+ * regions would preempt each other for as long as the key is hot.
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Ballot } from "../../algorithms/paxos/ballot.ts";
@@ -16,7 +16,6 @@ import { farthestMs } from "./deciding-regions.ts";
 const CONTENDED_MS = 1_000;
 const CONTENDED_ROUND_TRIPS = 6;
 
-/** No client sees this text, because the requesting member then asks another proposer. */
 export const GAVE_WAY = "another region is writing the key; nothing was written; retry";
 
 /** `outbid` is the highest ballot for which an acceptor has refused this proposer. */
@@ -26,6 +25,7 @@ export function givesWay(deps: CoordinatorDeps, acceptors: Acceptors, batch: Bat
   const windowMs = Math.max(CONTENDED_MS, CONTENDED_ROUND_TRIPS * farthestMs(peers, acceptors.members));
   const users = acceptor.usersSince(acceptors.where.storageKey, clock.reading() - windowMs * HLC_TICKS);
   // The floor of an acceptor is a ballot of no member, and so of no region.
-  const isRemote = (member: MemberId): boolean => ![-1, topology.region].includes(regionOf(topology, member));
+  const own = [-1, regionOf(topology, batch.jobs[0]?.requester ?? 0)];
+  const isRemote = (member: MemberId): boolean => !own.includes(regionOf(topology, member));
   return [outbid.member, ...users].some(isRemote);
 }

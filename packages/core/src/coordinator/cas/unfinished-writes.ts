@@ -6,12 +6,15 @@
 import { ByteMap, keyHash } from "../../base/byte-map.ts";
 import { type Bytes, EMPTY_BYTES, compareBytes, copyBytes } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
-import { type Ballot, NO_BALLOT, compareBallots } from "../../algorithms/paxos/ballot.ts";
+import type { MemberId } from "../../model/member.ts";
+import { PROTOCOL_GLOBAL_KEYS } from "../../model/protocol.ts";
+import type { PaxosProposal } from "../../algorithms/paxos/acceptor.ts";
+import { NO_BALLOT } from "../../algorithms/paxos/ballot.ts";
+import { supersedes } from "../../algorithms/version/reconcile.ts";
+import { metadataOf } from "../../algorithms/version/record.ts";
 import { STORED } from "../../repair/hints/spilled-references.ts";
-import type { AcceptorStore } from "../../storage/acceptor-store.ts";
 import {
   type KeySpace,
-  acceptorKey,
   keyOfRecordKey,
   namespaceOfRecordKey,
   recordKeyOfAcceptorKey,
@@ -34,67 +37,74 @@ const AWAITED_MS_MAX = 4_000;
 const TICK_MS = 250;
 const IN_FLIGHT_MAX = 256;
 
-export interface UnfinishedWritesDeps extends CoordinatorDeps {
-  readonly acceptors: AcceptorStore;
-}
-
 interface Unfinished {
-  /** The key of the acceptor row. */
+  /** The storage key of the record. */
   readonly key: Bytes;
   readonly hash: number;
-  /** The ballot of the value. `NO_BALLOT` if that is unknown, or once a completion has been tried. */
-  ballot: Ballot;
+  /** The metadata of the accepted record, or null if it is not known. */
+  accepted: Bytes | null;
+  /** The member that is expected to commit it. 0 if none is, or once a completion has been tried. */
+  proposer: MemberId;
   /** Since when the value could have been completed, and when to look at it next, in monotonic ms. */
   sinceMs: number;
   dueMs: number;
   isFinished: boolean;
   isCompleting: boolean;
-  /** Whether a row on disk names the key, so that a restart finds it. */
-  isStored: boolean;
+  /** Whether a mark on disk names the key, so that a restart finds it. */
+  isMarked: boolean;
+}
+
+/** A value whose client may have a reply although this member lacks the commit. */
+export interface AwaitedValue {
+  readonly storageKey: Bytes;
+  readonly accepted: Bytes | null;
+  /** Whether waiting for the commit is still worthwhile. */
+  isAwaited(): boolean;
 }
 
 export class UnfinishedWrites extends Timer {
-  readonly #deps: UnfinishedWritesDeps;
+  readonly #deps: CoordinatorDeps;
   readonly #conditionals: Pick<Conditionals, "ask">;
   readonly #keys = new ByteMap<Unfinished>();
   #inFlight = 0;
 
-  constructor(deps: UnfinishedWritesDeps, conditionals: Pick<Conditionals, "ask">) {
+  constructor(deps: CoordinatorDeps, conditionals: Pick<Conditionals, "ask">) {
     super();
     this.#deps = deps;
     this.#conditionals = conditionals;
-    deps.acceptors.onAccepting = (key, ballot) => this.#onAccepting(key, ballot);
-    deps.acceptors.onValueCommitted = (key, ballot) => {
-      const entry = this.#keys.get(key, keyHash(key));
-      if (entry !== null && compareBallots(entry.ballot, ballot) === 0) entry.isFinished = true;
-    };
+    deps.acceptor.onAccepting = (storageKey, proposal) => this.#onAccepting(storageKey, proposal);
   }
 
   start(): void {
-    const onRow = (row: Bytes): void => void (this.#entryOf(acceptorKey(copyBytes(row))).isStored = true);
-    new RowScan(this.#deps.storage, [unfinishedSpace()], { onRow, onRowsRead: () => undefined }).start();
+    const { storage, topology } = this.#deps;
+    if (topology.protocol < PROTOCOL_GLOBAL_KEYS) return;
+    const onRow = (mark: Bytes): void => void (this.#entryOf(recordKeyOfAcceptorKey(mark)).isMarked = true);
+    new RowScan(storage, [unfinishedSpace()], { onRow, onRowsRead: () => undefined }).start();
   }
 
-  /** Checks the acceptor row at `key` soon, because it may have a value that is not committed. */
-  add(key: Bytes): void {
+  /** Checks a key soon, because its acceptor row may have a value that is not committed. */
+  add(storageKey: Bytes): void {
     const { self, placement } = this.#deps;
-    if (placement.isAcceptor(self, recordKeyOfAcceptorKey(key))) this.#entryOf(key);
+    if (placement.isAcceptor(self, storageKey)) this.#entryOf(storageKey);
   }
 
-  /**
-   * For each key in `range` whose client may have a reply although this member lacks the commit, a function
-   * that tells whether waiting for that commit is still worthwhile.
-   */
-  within({ from, to }: KeySpace): { storageKey: Bytes; isAwaited: () => boolean }[] {
+  /** Runs for every commit, so it must be cheap. Both buffers are borrowed, and `record` may be metadata. */
+  onCommitted(storageKey: Bytes, record: Bytes): void {
+    const entry = this.#keys.size === 0 ? null : this.#keys.get(storageKey, keyHash(storageKey));
+    if (entry !== null && entry.accepted !== null && supersedes(record, entry.accepted))
+      entry.isFinished = true;
+  }
+
+  within({ from, to }: KeySpace): AwaitedValue[] {
     const { timers } = this.#deps;
-    return [...this.#keys].flatMap((entry) => {
-      if (entry.isFinished || !entry.isStored) return [];
-      const storageKey = recordKeyOfAcceptorKey(entry.key);
-      if (compareBytes(storageKey, from) < 0 || compareBytes(storageKey, to) >= 0) return [];
-      const isAwaited = (): boolean =>
-        !entry.isFinished && timers.nowMs() - entry.sinceMs < AWAITED_MS_MAX && this.#hasQuorum(storageKey);
-      return [{ storageKey, isAwaited }];
-    });
+    return [...this.#keys]
+      .filter(({ key, isMarked }) => isMarked && compareBytes(key, from) >= 0 && compareBytes(key, to) < 0)
+      .map((entry) => ({
+        storageKey: entry.key,
+        accepted: entry.accepted,
+        isAwaited: () =>
+          !entry.isFinished && timers.nowMs() - entry.sinceMs < AWAITED_MS_MAX && this.#hasQuorum(entry.key),
+      }));
   }
 
   #entryOf(key: Bytes): Unfinished {
@@ -105,47 +115,50 @@ export class UnfinishedWrites extends Timer {
     const entry = {
       key,
       hash,
-      ballot: NO_BALLOT,
+      accepted: null,
+      proposer: 0,
       sinceMs: timers.nowMs(),
       dueMs: timers.nowMs() + ABANDONED_SHARE * limits.completeAfterMs,
       isFinished: false,
       isCompleting: false,
-      isStored: false,
+      isMarked: false,
     };
     this.#keys.set(entry);
     if (!this.scheduled) timers.after(this, TICK_MS);
     return entry;
   }
 
-  #onAccepting(key: Bytes, ballot: Ballot): void {
+  #onAccepting(storageKey: Bytes, { ballot, record }: PaxosProposal): void {
     const { timers, placement, storage, limits } = this.#deps;
-    const entry = this.#entryOf(key);
+    const entry = this.#entryOf(storageKey);
     if (entry.isFinished) entry.sinceMs = timers.nowMs();
-    entry.ballot = ballot;
+    entry.accepted = copyBytes(metadataOf(record));
+    entry.proposer = ballot.member;
     entry.dueMs = timers.nowMs() + limits.completeAfterMs;
     entry.isFinished = false;
-    // Only global keys are acknowledged before a quorum has the commit, so only they pay for a row on disk.
-    // It precedes the acceptor row in the same commit group.
-    if (entry.isStored || !placement.hasGlobalKeys(namespaceOfRecordKey(key))) return;
-    entry.isStored = true;
-    storage.append(unfinishedKey(key), EMPTY_BYTES, "os", STORED, 0);
+    // Only global keys are acknowledged before a quorum has the commit, so only they pay for a mark. It
+    // precedes the acceptor row in the same commit group.
+    if (entry.isMarked || !placement.hasGlobalKeys(namespaceOfRecordKey(storageKey))) return;
+    entry.isMarked = true;
+    storage.append(unfinishedKey(storageKey), EMPTY_BYTES, "os", STORED, 0);
   }
 
   override onTimer(nowMs: number): void {
     const { timers, storage, placement } = this.#deps;
-    for (const entry of [...this.#keys]) {
-      const { key, hash, isFinished, isCompleting, isStored } = entry;
+    const entries = [...this.#keys];
+    for (const entry of entries) {
+      const { key, hash, isFinished, isCompleting, isMarked } = entry;
       if (isFinished || placement.isElsewhere(namespaceOfRecordKey(key))) {
         this.#keys.delete(key, hash);
-        if (isStored) storage.append(unfinishedKey(key), null, "os", STORED, 0);
+        if (isMarked) storage.append(unfinishedKey(key), null, "os", STORED, 0);
       } else if (!isCompleting && this.#isDue(entry, nowMs)) this.#check(entry, nowMs);
     }
     if (this.#keys.size > 0) timers.after(this, TICK_MS);
   }
 
-  #isDue({ dueMs, ballot: { member } }: Unfinished, nowMs: number): boolean {
+  #isDue({ dueMs, proposer }: Unfinished, nowMs: number): boolean {
     const { self, peers, limits } = this.#deps;
-    const hasLostProposer = member !== NO_BALLOT.member && member !== self && !peers.reachable(member);
+    const hasLostProposer = proposer !== 0 && proposer !== self && !peers.reachable(proposer);
     const earlierMs = hasLostProposer ? (1 - ABANDONED_SHARE) * limits.completeAfterMs : 0;
     return this.#inFlight < IN_FLIGHT_MAX && nowMs >= dueMs - earlierMs;
   }
@@ -154,14 +167,14 @@ export class UnfinishedWrites extends Timer {
     return !this.#deps.isRecovering() && decidersRefusal(this.#deps, storageKey) === null;
   }
 
-  /** Reads this member's own state first, because a commit does not always find the row in memory. */
+  /** Reads this member's own state first, because a commit that changes nothing is not reported. */
   #check(entry: Unfinished, nowMs: number): void {
-    const storageKey = recordKeyOfAcceptorKey(entry.key);
+    const storageKey = entry.key;
     if (!this.#hasQuorum(storageKey)) {
       entry.sinceMs = nowMs;
       return;
     }
-    entry.ballot = NO_BALLOT;
+    entry.proposer = 0;
     entry.isCompleting = true;
     this.#inFlight++;
     this.#deps.acceptor.prepare(NO_BALLOT, storageKey, EMPTY_BYTES, {
@@ -196,7 +209,7 @@ export class UnfinishedWrites extends Timer {
     this.#inFlight--;
     entry.isCompleting = false;
     // A value that has been accepted in the meantime has its own time.
-    if (entry.ballot !== NO_BALLOT) return;
+    if (entry.proposer !== 0) return;
     if (delayMs === null) entry.isFinished = true;
     else entry.dueMs = this.#deps.timers.nowMs() + delayMs;
   }

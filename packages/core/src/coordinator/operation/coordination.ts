@@ -90,6 +90,7 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly disk: { readonly isStalled: boolean };
   /** See `ClientRouting`. */
   readonly routing: {
+    readonly impairment: number;
     avoids(peer: MemberId): boolean;
     leastImpaired(members: readonly MemberId[]): readonly MemberId[];
   };

@@ -176,12 +176,12 @@ test("an accepted value is cleared at the second GC prepare, before any replica 
   ]);
 });
 
-test("an unfinished proposal is purged once it is too old for any member to complete", () => {
+test("a value that is accepted but not committed blocks the purge, however old it is", () => {
   const ago = (ms: number): Partial<AcceptorState> => {
     const ballot = { epoch: 1, clock: hlcOfMs(START_MS - ms - 1_000), member: 1 };
     return { promised: ballot, accepted: ballot, record: version(TOMBSTONE, 30, false) };
   };
-  expect([AGE_MS, 2 * AGE_MS].map((ms) => new Harness(TOMBSTONE, ago(ms)).ask())).toEqual(["OK 0", "OK 1"]);
+  expect([AGE_MS, 20 * AGE_MS].map((ms) => new Harness(TOMBSTONE, ago(ms)).ask())).toEqual(["OK 0", "OK 0"]);
 });
 
 test.each([

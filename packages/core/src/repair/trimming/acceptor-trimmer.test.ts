@@ -41,7 +41,7 @@ function started(
   stubs: Partial<AcceptorTrimmerDeps> = {},
 ) {
   const hashTrees = { trees: new SlotTrees(replica.topology, 1) };
-  const defaults = { repairer: { repair: () => undefined }, hashTrees };
+  const defaults = { repairer: { repair: () => undefined }, hashTrees, onUnfinished: () => undefined };
   const trimmer = new AcceptorTrimmer(replica.depsWith<AcceptorTrimmerDeps>({ ...defaults, ...stubs }));
   trimmer.start();
   const row = () => decodeAcceptorRow(replica.rowOf(ROW_KEY) ?? EMPTY_BYTES);
@@ -86,9 +86,11 @@ test.each([
   ["is corrupt", flipped(EXPIRING)],
   ["lacks the accepted TTL", RECORD],
 ])("a row keeps its value while the record %s", (_, record) => {
-  const { replica, row } = started(new OneReplica(record, acceptedState(EXPIRING)));
+  const reported: Uint8Array[] = [];
+  const onUnfinished = (key: Uint8Array): void => void reported.push(key);
+  const { replica, row } = started(new OneReplica(record, acceptedState(EXPIRING)), { onUnfinished });
   replica.run(REST_MS);
-  expect(row()).toEqual(acceptedState(EXPIRING));
+  expect([row(), reported[0]?.subarray(1)]).toEqual([acceptedState(EXPIRING), ROW_KEY.subarray(1)]);
 });
 
 test.each(["a full disk", "a read error"])("trimming waits for the end of %s", (cause) => {

@@ -51,7 +51,7 @@ export interface AcceptorTrimmerDeps extends TrimRowDeps {
   readonly storage: Storage;
   readonly storable: () => OutcomeCode;
   /** Called for a row that must keep its value, which no commit has followed. */
-  readonly onUnfinished: (key: Bytes) => void;
+  readonly onUnfinished: (storageKey: Bytes) => void;
 }
 
 /** The timer fires this many times in `recordAgeMsMax`. */
@@ -235,7 +235,7 @@ export class AcceptorTrimmer extends Timer {
   *#trim(key: Bytes, scanned: AcceptorState): Task {
     const state = yield* trimRow(this.#deps, key, scanned, this.#oldest);
     if (!isTrimmed(state)) this.#dirty[slotOfRecordKey(key)] = 1;
-    if (state.record.length > 0) this.#deps.onUnfinished(key);
+    if (state.record.length > 0) this.#deps.onUnfinished(recordKeyOfAcceptorKey(key));
     this.trimmedBytes += payloadBytesOf(scanned) - payloadBytesOf(state);
   }
 }
