@@ -2,7 +2,7 @@
 import type { Command } from "commander";
 import { BenchFailure } from "../processes/failure.ts";
 import { requirePrograms } from "../processes/run-program.ts";
-import { COMMANDS, POLICIES } from "../regions/plan.ts";
+import { POLICIES, commandsOf } from "../regions/plan.ts";
 import { runRegions, type RegionLatencies } from "../regions/run-regions.ts";
 import { grouped, markdownTable, rounded } from "../report/markdown.ts";
 import { writeTable } from "../report/page.ts";
@@ -35,7 +35,7 @@ function latencyTable({ cells }: RegionLatencies): string {
   const regions = new Set(cells.map(({ region }) => region));
   const heads = ["Policy", "Command", ...[...regions].map((region) => `p50 / p99 in \`${region}\`, ms`)];
   const rows = POLICIES.flatMap((policy) =>
-    COMMANDS.map((command) => [
+    commandsOf(policy).map((command) => [
       `\`${policy}\``,
       `\`${command}\``,
       ...cells

@@ -5,7 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
 import type { Cluster } from "ioredis";
 import { Latencies } from "../open-loop/latencies.ts";
-import { COMMANDS, POLICIES, type Cell, type Plan } from "./plan.ts";
+import { POLICIES, commandsOf, type Cell, type Plan } from "./plan.ts";
 import { sendAtRate } from "./send-at-rate.ts";
 
 /** The keys are used in turn, and reads are half a turn ahead of writes, so no request waits for another. */
@@ -19,9 +19,15 @@ const { connect } = (await import(pathToFileURL(`${region}-client.mjs`).href)) a
   connect: (username: string, password: string) => Cluster;
 };
 
+const SENDERS: Record<Cell["command"], (client: Cluster, index: number) => Promise<unknown>> = {
+  GET: (client, index) => client.get(`${region}:${(index + KEYS / 2) % KEYS}`),
+  SET: (client, index) => client.set(`${region}:${index % KEYS}`, VALUE),
+  INCR: (client, index) => client.incr(`count:${region}:${index % KEYS}`),
+};
+
 // Each command has its own client, because a reply would have to wait for slower ones on its connection.
 const streams = POLICIES.flatMap((policy) =>
-  COMMANDS.map((command) => {
+  commandsOf(policy).map((command) => {
     const client = connect(policy, readFileSync(`${policy}.password`, "utf8").trim());
     // The errors that matter reject a request.
     client.on("error", () => undefined);
@@ -37,11 +43,7 @@ function run({ policy, perSecond, seconds, delayMs }: Plan): Promise<Cell[]> {
     // The clients take turns, instead of all sending at the same moment.
     await pause(delayMs + (1000 * at) / own.length / perSecond);
     await sendAtRate(perSecond, seconds, async (index, dueMs) => {
-      const request =
-        command === "SET"
-          ? client.set(`${region}:${index % KEYS}`, VALUE)
-          : client.get(`${region}:${(index + KEYS / 2) % KEYS}`);
-      const answer = request.then(
+      const answer = SENDERS[command](client, index).then(
         () => true,
         () => false,
       );

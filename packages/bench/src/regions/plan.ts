@@ -2,7 +2,12 @@
 import type { LatencySummary } from "../open-loop/latencies.ts";
 
 export const POLICIES = ["siblings", "lww", "merge", "strong"] as const;
-export const COMMANDS = ["GET", "SET"] as const;
+const COMMANDS = ["GET", "SET", "INCR"] as const;
+
+/** `INCR` is measured only under the default policy. Under `merge` and `strong`, it costs as much as `SET`. */
+export function commandsOf(policy: Plan["policy"]): readonly Cell["command"][] {
+  return COMMANDS.filter((command) => command !== "INCR" || policy === "siblings");
+}
 
 export interface Plan {
   readonly policy: (typeof POLICIES)[number];

@@ -8,7 +8,7 @@ import { RunResources } from "../processes/run-resources.ts";
 import { describeRun, type BenchRun } from "../rounds/machine.ts";
 import { guideClientSource } from "../year/guide-client.ts";
 import { applicationHostOf, LabCluster } from "../year/lab-cluster.ts";
-import { COMMANDS, POLICIES, type Cell, type Plan } from "./plan.ts";
+import { POLICIES, commandsOf, type Cell, type Plan } from "./plan.ts";
 
 export interface RegionOptions {
   readonly seconds: number;
@@ -24,6 +24,8 @@ export interface RegionLatencies extends BenchRun, RegionOptions {
 
 /** Requests per second from each region, for each command. */
 const RATE = 5;
+/** Members in each region. Nine would keep two cores so busy that a local request waits for one. */
+const MEMBERS = 1;
 const WARM_UP_RATE = 20;
 const ROUND_TRIPS_MS: Readonly<Record<string, number>> = { "eu us": 70, "jp us": 110, "eu jp": 150 };
 const APPLICATION = fileURLToPath(new URL("application-main.js", import.meta.url));
@@ -36,9 +38,9 @@ export function runRegions(options: RegionOptions): Promise<RegionLatencies> {
   return RunResources.use(options.dir, async (resources) => {
     const run = describeRun(resources);
     progress("starting three regions");
-    const cluster = await LabCluster.start(resources, 3, { policies: POLICIES, roundTripMs });
+    const cluster = await LabCluster.start(resources, 3, { policies: POLICIES, size: MEMBERS, roundTripMs });
     const applications = cluster.regions.map((region) => {
-      writeFileSync(cluster.path(`${region}-client.mjs`), guideClientSource(region));
+      writeFileSync(cluster.path(`${region}-client.mjs`), guideClientSource(region, MEMBERS));
       const host = applicationHostOf(region);
       const [program = "", ...words] = cluster.nodeOn(host, APPLICATION, region);
       return resources.spawn(host, program, words, { hasIpc: true });
@@ -46,7 +48,7 @@ export function runRegions(options: RegionOptions): Promise<RegionLatencies> {
     await Promise.all(applications.map((application) => application.nextMessage("started")));
     const send = async (policy: Plan["policy"], perSecond: number, seconds: number): Promise<Cell[]> => {
       const replies = applications.map((application) => application.nextMessage("cells"));
-      const turnMs = 1000 / (perSecond * COMMANDS.length * applications.length);
+      const turnMs = 1000 / (perSecond * commandsOf(policy).length * applications.length);
       for (const [at, application] of applications.entries())
         application.notify({ policy, perSecond, seconds, delayMs: at * turnMs } satisfies Plan);
       return (await Promise.all(replies)).flat() as Cell[];

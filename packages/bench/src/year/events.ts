@@ -1,6 +1,6 @@
 /**
  * The events of a year: how each is caused, how often it happens, and the source of that rate. Every event
- * hits the first region, which is the worst case because that region coordinates the writes under `strong`.
+ * hits the first region, which is the worst case because that region coordinates the keys that regions share.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { FIRST_REGION, membersOf, SPARE, type LabCluster } from "./lab-cluster.ts";
@@ -217,6 +217,19 @@ export const EVENTS: readonly YearEvent[] = [
       lab.lose({ region: FIRST_REGION }, 30);
       return () => lab.lose({ region: FIRST_REGION }, 0);
     },
+  },
+  {
+    name: "A region's uplink is down for 2 s of every 5",
+    perYear: 1,
+    minutes: 30,
+    isAssumed: true,
+    isBetweenRegions: true,
+    source: "As often as a flapping link at a member",
+    begin: ({ lab }) =>
+      alternate(
+        () => lab.uplink(FIRST_REGION, "down"),
+        () => lab.uplink(FIRST_REGION, "up"),
+      ),
   },
   // This event is last because the members remember it for longer than it is measured.
   {

@@ -1,5 +1,5 @@
 /**
- * A cluster with TLS whose members each have a network namespace. Every region has three members and a
+ * A cluster with TLS whose members each have a network namespace. Every region has its members and a
  * machine for applications. Each policy has a namespace, and a user whose connections start in it, because a
  * client in cluster mode cannot select a database.
  */
@@ -13,7 +13,7 @@ import type { RunResources } from "../processes/run-resources.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import { POLICIES } from "./outcomes.ts";
 
-/** This region coordinates the writes under `strong`, because its name is the first in alphabetical order. */
+/** This region coordinates the keys that regions share, because its name is the first in the alphabet. */
 export const FIRST_REGION = "eu";
 const REGIONS = [FIRST_REGION, "us", "jp"];
 /** The machine that waits for a member to be added. */
@@ -22,19 +22,21 @@ const COMMAND_SECONDS_MAX = 300;
 
 export interface LabOptions {
   readonly policies: readonly string[];
+  /** The number of members in each region, and of replicas of each key there. */
+  readonly size: number;
   /** The round-trip time between two regions. */
   readonly roundTripMs: (from: string, to: string) => number;
 }
 
-const DEFAULTS: LabOptions = { policies: POLICIES, roundTripMs: () => 60 };
+const DEFAULTS: LabOptions = { policies: POLICIES, size: 3, roundTripMs: () => 60 };
 
 export interface Ended {
   readonly code: number;
   readonly output: string;
 }
 
-export function membersOf(region: string): string[] {
-  return [1, 2, 3].map((number) => `${region}-${number}`);
+export function membersOf(region: string, size = DEFAULTS.size): string[] {
+  return Array.from({ length: size }, (_, index) => `${region}-${index + 1}`);
 }
 
 export function applicationHostOf(region: string): string {
@@ -55,10 +57,14 @@ export class LabCluster {
     return cluster;
   }
 
-  private constructor(resources: RunResources, regions: readonly string[], { roundTripMs }: LabOptions) {
+  private constructor(
+    resources: RunResources,
+    regions: readonly string[],
+    { size, roundTripMs }: LabOptions,
+  ) {
     this.#resources = resources;
     this.regions = regions;
-    this.members = regions.flatMap(membersOf);
+    this.members = regions.flatMap((region) => membersOf(region, size));
     const lab = (this.lab = new NetworkLab(this.path("hosts")));
     const dispose = (): void => {
       process.off("exit", dispose);
@@ -69,7 +75,7 @@ export class LabCluster {
     process.prependListener("exit", dispose);
     resources.defer(dispose);
     const machinesOf = (region: string): string[] => [
-      ...membersOf(region),
+      ...membersOf(region, size),
       applicationHostOf(region),
       ...(region === FIRST_REGION ? [SPARE] : []),
     ];
@@ -120,7 +126,9 @@ export class LabCluster {
 
   /** Runs the `kvorum` command in the last region, against its members other than `avoided`. */
   ask(words: readonly string[], avoided = ""): Promise<Ended> {
-    const servers = membersOf(this.#lastRegion).filter((name) => name !== avoided);
+    const servers = membersOf(this.#lastRegion).filter(
+      (name) => name !== avoided && this.members.includes(name),
+    );
     const access = ["--ca", "ca.pem", "--password-file", "password"];
     return this.#run([...words, "--server", servers.map((name) => `${name}:7401`).join(), ...access]);
   }
@@ -152,7 +160,7 @@ export class LabCluster {
     });
   }
 
-  async #install({ policies }: LabOptions): Promise<void> {
+  async #install({ policies, size }: LabOptions): Promise<void> {
     const entries = [...this.members, SPARE].map((name, index) => {
       const [region, number] = name.split("-");
       const [resp, http, peer] = [7401, 7501, 7601].map((port) => `${name}:${port}`);
@@ -160,8 +168,8 @@ export class LabCluster {
       return { id: index + 1, name, host: name, region, zone, resp, http, peer };
     });
     const shared = { cluster: "orchard", tls: {}, passwordFile: "password", listen: { host: "0.0.0.0" } };
-    const namespaces = policies.map((policy) => ({ name: policy, policy }));
-    const seeds = membersOf(FIRST_REGION).map((name) => `${name}:7401`);
+    const namespaces = policies.map((policy) => ({ name: policy, policy, n: size }));
+    const seeds = membersOf(FIRST_REGION, size).map((name) => `${name}:7401`);
     writeFileSync(
       this.path("kvorum.yaml"),
       JSON.stringify({ ...shared, members: entries.slice(0, -1), namespaces }),

@@ -1,12 +1,15 @@
 /** The outcomes of the applications' requests, and what an event has cost them. */
 
 export const POLICIES = ["siblings", "merge", "strong"] as const;
+/** A policy's name stands for `GET` and `SET` under it. `INCR` runs under the default policy. */
+export const WORKLOADS = ["siblings", "INCR", "merge", "strong"] as const;
 
 export type Policy = (typeof POLICIES)[number];
+export type Workload = (typeof WORKLOADS)[number];
 
 export interface Outcome {
   readonly region: string;
-  readonly policy: Policy;
+  readonly workload: Workload;
   /** When the request was due to be sent, by `nowMs`. */
   readonly dueMs: number;
   /** The error, "slow" if there was no reply within a second, or "" for a good request. */
@@ -35,7 +38,7 @@ export function isWithin({ fromMs, toMs }: Period, { dueMs }: Outcome): boolean 
   return fromMs <= dueMs && dueMs < toMs;
 }
 
-/** `outcomes` are those of one policy. `running` is a part of the `whole` event, and may be empty. */
+/** `outcomes` are those of one workload. `running` is a part of the `whole` event, and may be empty. */
 export function costOf(outcomes: readonly Outcome[], whole: Period, running: Period): Cost {
   const all = outcomes.filter((outcome) => isWithin(whole, outcome));
   const meanwhile = all.filter((outcome) => isWithin(running, outcome));

@@ -9,7 +9,7 @@ const FLAPPING = "A link is down for 2 s of every 5";
 const PAUSE = "A member pauses for 2 s";
 
 function row(regions: number, event: string, strong: Partial<Cost> = {}, statusCodes = [1, 1, 1]): YearRow {
-  const costs = { siblings: FREE, merge: FREE, strong: { ...FREE, ...strong } };
+  const costs = { siblings: FREE, INCR: FREE, merge: FREE, strong: { ...FREE, ...strong } };
   return { regions, event, costs, statusCodes, run: "today" };
 }
 
@@ -17,7 +17,7 @@ it("counts bad requests before and after the running period as the fixed cost", 
   // Ten requests a second for a minute. The bad ones are in seconds 0 and 1, 30, 55, and after the event.
   const outcomes = Array.from({ length: 700 }, (_, index): Outcome => {
     const failure = [0, 1, 30, 55, 65].includes(Math.floor(index / 10)) ? "slow" : "";
-    return { region: "eu", policy: "merge", dueMs: 100 * index, failure };
+    return { region: "eu", workload: "merge", dueMs: 100 * index, failure };
   });
   expect(costOf(outcomes, { fromMs: 0, toMs: 60_000 }, { fromMs: 20_000, toMs: 50_000 })).toEqual({
     fixedSeconds: 3,

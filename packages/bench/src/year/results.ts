@@ -1,12 +1,12 @@
 /** Multiplies the measured costs by the rates of a year, judges the totals, and formats the tables. */
 import { grouped, markdownTable } from "../report/markdown.ts";
 import { CONTROL, EVENTS, type YearEvent } from "./events.ts";
-import { POLICIES, type Cost, type Policy } from "./outcomes.ts";
+import { WORKLOADS, type Cost, type Workload } from "./outcomes.ts";
 
 export interface YearRow {
   readonly regions: number;
   readonly event: string;
-  readonly costs: Readonly<Record<Policy, Cost>>;
+  readonly costs: Readonly<Record<Workload, Cost>>;
   /** The exit codes of `kvorum status` during a lasting fault. */
   readonly statusCodes: readonly number[];
   /** The date, the machine and the commit. */
@@ -33,17 +33,17 @@ function rowOf(rows: readonly YearRow[], regions: number, { name }: YearEvent): 
   return rows.find((row) => row.regions === regions && row.event === name);
 }
 
-function secondsPerYear(event: YearEvent, { regions, costs }: YearRow, policy: Policy): number {
-  const { fixedSeconds, runningBad, runningSent } = costs[policy];
+function secondsPerYear(event: YearEvent, { regions, costs }: YearRow, workload: Workload): number {
+  const { fixedSeconds, runningBad, runningSent } = costs[workload];
   const runningSeconds =
     "minutes" in event && runningBad > 0 ? (60 * event.minutes * runningBad) / runningSent : 0;
   return regions * event.perYear * (fixedSeconds + runningSeconds);
 }
 
-function totalOf(rows: readonly YearRow[], regions: number, policy: Policy): number {
+function totalOf(rows: readonly YearRow[], regions: number, workload: Workload): number {
   return EVENTS.reduce((sum, event) => {
     const row = rowOf(rows, regions, event);
-    return row === undefined ? sum : sum + secondsPerYear(event, row, policy);
+    return row === undefined ? sum : sum + secondsPerYear(event, row, workload);
   }, 0);
 }
 
@@ -56,18 +56,18 @@ export function missesOf(rows: readonly YearRow[]): string[] {
   const misses: string[] = [];
   for (const { regions, event, costs, statusCodes } of rows) {
     const where = `${event} (${shapeName(regions)})`;
-    if (event === CONTROL && POLICIES.some((policy) => costs[policy].fixedSeconds > 0))
+    if (event === CONTROL && WORKLOADS.some((workload) => costs[workload].fixedSeconds > 0))
       misses.push(`${where}: requests were bad even so, which suggests that the machine is too busy.`);
-    const paying = POLICIES.filter((policy) => costs[policy].runningBad > 0);
+    const paying = WORKLOADS.filter((workload) => costs[workload].runningBad > 0);
     if (paying.length > 0) misses.push(`${where}: the fault has a running cost under ${paying.join(", ")}.`);
     if (statusCodes.includes(0)) misses.push(`${where}: kvorum status exited with 0 during the fault.`);
   }
   for (const regions of SHAPES)
-    for (const policy of POLICIES) {
-      const total = totalOf(rows, regions, policy);
+    for (const workload of WORKLOADS) {
+      const total = totalOf(rows, regions, workload);
       if (total > BUDGET_SECONDS)
         misses.push(
-          `A year under ${policy} (${shapeName(regions)}) costs ${grouped(total)} s, and the budget is ${BUDGET_SECONDS} s.`,
+          `A year under ${workload} (${shapeName(regions)}) costs ${grouped(total)} s, and the budget is ${BUDGET_SECONDS} s.`,
         );
     }
   return misses;
@@ -85,22 +85,22 @@ const COUNTED = EVENTS.filter(({ name }) => name !== CONTROL);
 
 /** The seconds that each event costs in a year. A total appears only if all its events were measured. */
 export function yearTable(rows: readonly YearRow[]): string {
-  const columns = SHAPES.flatMap((regions) => POLICIES.map((policy) => ({ regions, policy })));
+  const columns = SHAPES.flatMap((regions) => WORKLOADS.map((workload) => ({ regions, workload })));
   const body = COUNTED.map((event) => [
     event.name,
     `${rateText(event)}${event.isAssumed ? " (assumed)" : ""}`,
-    ...columns.map(({ regions, policy }) => {
+    ...columns.map(({ regions, workload }) => {
       const row = rowOf(rows, regions, event);
       if (row === undefined) return happensIn(regions, event) ? "not run" : "";
-      return secondsText(secondsPerYear(event, row, policy));
+      return secondsText(secondsPerYear(event, row, workload));
     }),
   ]);
-  const totals = columns.map(({ regions, policy }) =>
+  const totals = columns.map(({ regions, workload }) =>
     COUNTED.every((event) => !happensIn(regions, event) || rowOf(rows, regions, event) !== undefined)
-      ? `**${secondsText(totalOf(rows, regions, policy))}**`
+      ? `**${secondsText(totalOf(rows, regions, workload))}**`
       : "not run",
   );
-  const heads = columns.map(({ regions, policy }) => `\`${policy}\`, ${shapeName(regions)}`);
+  const heads = columns.map(({ regions, workload }) => `\`${workload}\`, ${shapeName(regions)}`);
   return markdownTable(["Event", "A year, in each region", ...heads], 2, [
     ...body,
     ["**Seconds lost in a year**", "", ...totals],
@@ -112,13 +112,18 @@ export function costsText(rows: readonly YearRow[]): string {
   const body = rows.map(({ regions, event, costs, statusCodes }) => [
     event,
     String(regions),
-    ...POLICIES.map((policy) => {
-      const { fixedSeconds, runningBad, runningSent } = costs[policy];
+    ...WORKLOADS.map((workload) => {
+      const { fixedSeconds, runningBad, runningSent } = costs[workload];
       return `${secondsText(fixedSeconds)} s${runningSent === 0 ? "" : `, ${runningBad} of ${runningSent}`}`;
     }),
     statusCodes.join(" "),
   ]);
-  const heads = ["event", "regions", ...POLICIES.map((policy) => `\`${policy}\``), "exit codes of `status`"];
+  const heads = [
+    "event",
+    "regions",
+    ...WORKLOADS.map((workload) => `\`${workload}\``),
+    "exit codes of `status`",
+  ];
   const blocks = [
     ...new Set(rows.map(({ run }) => `${run}.`)),
     markdownTable(heads, 1, body),

@@ -11,7 +11,7 @@ import { describeRun, runLine } from "../rounds/machine.ts";
 import type { YearEvent } from "./events.ts";
 import { guideClientSource } from "./guide-client.ts";
 import { applicationHostOf, FIRST_REGION, LabCluster, membersOf } from "./lab-cluster.ts";
-import { costOf, isWithin, nowMs, POLICIES, type Outcome, type Period, type Policy } from "./outcomes.ts";
+import { costOf, isWithin, nowMs, WORKLOADS, type Outcome, type Period, type Workload } from "./outcomes.ts";
 import type { YearRow } from "./results.ts";
 
 export interface YearOptions {
@@ -20,7 +20,7 @@ export interface YearOptions {
   readonly dir?: string;
 }
 
-/** Requests per second under each policy, from all regions together. */
+/** `GET` and `SET` requests per second under each policy, from all regions together. */
 const RATE = 15;
 /** A fault that comes and goes could escape a single run of `kvorum status`. */
 const STATUS_SAMPLES = 3;
@@ -104,20 +104,28 @@ class YearStage {
     }
     const whole = { fromMs, toMs: await this.#untilCalm() };
     if (event.isBetweenRegions === true) for (const name of cluster.members) cluster.lab.drop(name, []);
-    // Under `strong`, a region without a working uplink cannot serve, and its users must be sent elsewhere.
-    const isExempt = ({ policy, region }: Outcome): boolean =>
-      policy === "strong" && region === FIRST_REGION && event.isBetweenRegions === true && "begin" in event;
+    // A region without a working uplink cannot serve what a majority decides, so its users must go elsewhere.
+    const isExempt = ({ workload, region }: Outcome): boolean =>
+      (workload === "strong" || workload === "INCR") &&
+      region === FIRST_REGION &&
+      event.isBetweenRegions === true &&
+      "begin" in event;
     const counted = this.#outcomes.filter((outcome) => isWithin(whole, outcome) && !isExempt(outcome));
     this.#outcomes = this.#outcomes.filter(({ dueMs }) => dueMs >= whole.toMs);
     progress(`${event.name} (${cluster.regions.length} × 3 members): ${summaryOf(counted, whole)}`);
-    const under = (policy: Policy) =>
+    const under = (workload: Workload) =>
       costOf(
-        counted.filter((outcome) => outcome.policy === policy),
+        counted.filter((outcome) => outcome.workload === workload),
         whole,
         running,
       );
     return {
-      costs: { siblings: under("siblings"), merge: under("merge"), strong: under("strong") },
+      costs: {
+        siblings: under("siblings"),
+        INCR: under("INCR"),
+        merge: under("merge"),
+        strong: under("strong"),
+      },
       statusCodes,
     };
   }
@@ -145,7 +153,8 @@ class YearStage {
       const bad = this.#outcomes.find((outcome) => isWithin(calm, outcome) && outcome.failure !== "");
       if (code === 0 && bad === undefined) return calm.toMs;
       if (nowMs() > deadlineMs) {
-        const why = bad === undefined ? output : `a request under ${bad.policy} got "${bad.failure}"`;
+        const why =
+          bad === undefined ? output : `a request of the workload ${bad.workload} got "${bad.failure}"`;
         throw new BenchFailure("WAIT", `the cluster is not healthy after ${RECOVERY_SECONDS_MAX} s: ${why}`);
       }
     }
@@ -163,14 +172,14 @@ class YearStage {
 
 /** Says which requests were bad, and in which seconds of the event. */
 function summaryOf(outcomes: readonly Outcome[], { fromMs, toMs }: Period): string {
-  const lines = POLICIES.flatMap((policy) => {
-    const bad = outcomes.filter((outcome) => outcome.policy === policy && outcome.failure !== "");
+  const lines = WORKLOADS.flatMap((workload) => {
+    const bad = outcomes.filter((outcome) => outcome.workload === workload && outcome.failure !== "");
     const seconds = new Set(bad.map(({ dueMs }) => Math.floor((dueMs - fromMs - GIVE_UP_MS) / 1000)));
     const failures = new Set(bad.map(({ failure }) => failure.slice(0, 60)));
     const when = [...seconds].toSorted((one, other) => one - other).join(" ");
     return bad.length === 0
       ? []
-      : [`  ${policy}: ${bad.length} bad (${[...failures].join("; ")}) at ${when} s`];
+      : [`  ${workload}: ${bad.length} bad (${[...failures].join("; ")}) at ${when} s`];
   });
   return [`${outcomes.length} requests in ${Math.round((toMs - fromMs) / 1000)} s`, ...lines].join("\n");
 }
