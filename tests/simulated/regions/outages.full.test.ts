@@ -1,6 +1,6 @@
 /**
- * Measures what the failure of one region costs the conditional writes of the other two. As in the benchmark of
- * a year, a request is lost if it fails or takes more than a second.
+ * Measures what the failure of one region costs the conditional writes of the other two. As in the benchmark
+ * of a year, a request is lost if it fails or takes more than a second.
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
@@ -34,7 +34,8 @@ function secondsLost(region: number, fault: string): number[] {
       c.after(at * EVERY_US + 7_000 * first, () => {
         const [member, kind] = [first + (at % 3), at % 2 === 0 ? "own" : "shared"] as const;
         const beganUs = c.nowUs();
-        // The request counts as lost until its reply has come in time. Each key gets half of two regions' requests.
+        // The request counts as lost until its reply has come in time. Each key gets half of two regions'
+        // requests.
         const seconds = others.includes(member) ? EVERY_US / 1e6 : 0;
         lost[kind] += seconds;
         c.connect(member).send([["INCR", kind === "own" ? `own${first}` : kind]], (reply) => {

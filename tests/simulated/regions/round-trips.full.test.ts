@@ -15,7 +15,9 @@ function roundTrips(c: Regions, member: number, commands: string): number {
   return Math.round((c.nowUs() - beganUs) / ROUND_TRIP_US);
 }
 
-/** Each of `members` has a client that increments one key for some seconds. Returns their round trips, sorted. */
+/**
+ * Each of `members` has a client that increments one key for some seconds. Returns their round trips, sorted.
+ */
 function hotKey(c: Regions, members: readonly number[], pauseUs: () => number = () => 0): number[] {
   const endUs = c.nowUs() + 6_000_000;
   const [trips, replies] = [new Array<number>(), new Set<string>()];

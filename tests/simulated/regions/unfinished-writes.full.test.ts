@@ -1,6 +1,6 @@
 /**
- * A region answers a conditional write and is destroyed at that instant, before its commit has reached another
- * region (design/conditional-writes.md#unfinished-writes). The write must survive whatever follows.
+ * A region answers a conditional write and is destroyed at that instant, before its commit has reached
+ * another region (design/conditional-writes.md#unfinished-writes). The write must survive whatever follows.
  */
 import {
   type ExportPage,

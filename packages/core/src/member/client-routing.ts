@@ -32,8 +32,8 @@ type Coverage = "all" | "some" | "none";
 
 /**
  * The members that count: those that this member reaches, those that it reaches over steady links, either of
- * these in its region only, those that it reaches over steady links in the deciding regions, or the silent ones
- * of its region.
+ * these in its region only, those that it reaches over steady links in the deciding regions, or the silent
+ * ones of its region.
  */
 type Among = "reached" | "steady" | "reached here" | "steady here" | "steady deciders" | "silent";
 

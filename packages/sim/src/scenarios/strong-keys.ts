@@ -107,8 +107,9 @@ export class StrongKeys implements SerialStage {
   }
 
   /**
-   * Call before a second loss of data. A copy from before the first one is never discarded automatically, so the
-   * operator may have to keep it, and accepts that deleted keys reappear (design/recovery.md#last-copies).
+   * Call before a second loss of data. A copy from before the first one is never discarded automatically, so
+   * the operator may have to keep it, and accepts that deleted keys reappear
+   * (design/recovery.md#last-copies).
    */
   allowKeptCopies(): void {
     this.#mayKeepCopies = true;

@@ -8,8 +8,8 @@ import { testPlanted } from "./planted.fixture.ts";
 
 // The seeds choose: tight limits of journals, growth from one member without lost journals, changes of
 // regions with a forked log, snapshots that are taken while the clocks are behind, a second process that
-// skips a topology, a namespace that is deleted after a snapshot from a clock that was ahead, and a new region
-// that has confirmed nothing yet.
+// skips a topology, a namespace that is deleted after a snapshot from a clock that was ahead, and a new
+// region that has confirmed nothing yet.
 test.each(IS_NIGHTLY ? [11, 12, 14, 23, 5040130, 6020191, 7020064] : [12])(
   "backup scenario %i restores all acknowledged writes",
   (seed) => {

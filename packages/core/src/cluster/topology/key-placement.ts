@@ -172,8 +172,9 @@ export class KeyPlacement {
   }
 
   /**
-   * Whether a conditional write takes only two round trips between regions (design/regions.md#two-round-trips).
-   * Not in a takeover, where the loss of one region can void the values that the others have accepted.
+   * Whether a conditional write takes only two round trips between regions
+   * (design/regions.md#two-round-trips). Not in a takeover, where the loss of one region can void the values
+   * that the others have accepted.
    */
   hasShortRounds(namespace: NamespaceId): boolean {
     const { regions, from } = this.decisionOf(namespace);

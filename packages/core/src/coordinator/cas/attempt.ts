@@ -70,8 +70,8 @@ export class Attempt {
     const base = promises.base();
     const rules = batchRules(deps, acceptors, ballot, promises.actorFloor);
     let plan = planOf(base, promises.outcomes, batch.jobs, rules);
-    // Requests that have arrived meanwhile can join a round that is needed anyway. They carry the plain writes
-    // of their regions, and the accept phase shows that no other proposer has written since.
+    // Requests that have arrived meanwhile can join a round that is needed anyway. They carry the plain
+    // writes of their regions, and the accept phase shows that no other proposer has written since.
     const isOpen = plan.needsRound && !plan.isFull && isBallot(ballot) && !batch.hasProposed;
     if (isOpen && deps.placement.hasShortRounds(acceptors.namespace) && batch.takeQueued()) {
       this.#hasLateJobs = true;

@@ -62,7 +62,8 @@ export class ConditionalRoute {
 
   /**
    * The proposers of this region to which the request can be offered before it travels to the first region
-   * (design/regions.md#two-round-trips). Empty in the first region, in one that does not decide, and behind an unsteady uplink.
+   * (design/regions.md#two-round-trips). Empty in the first region, in one that does not decide, and behind
+   * an unsteady uplink.
    */
   get nearProposers(): readonly MemberId[] {
     const { self, placement, peers, routing } = this.#deps;

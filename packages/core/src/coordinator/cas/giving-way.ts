@@ -12,7 +12,9 @@ import type { Acceptors } from "./acceptors.ts";
 import type { Batch } from "./batch.ts";
 import { farthestMs } from "./deciding-regions.ts";
 
-/** A key counts as contended for this long after another region has used it, and for at least three rounds. */
+/**
+ * A key counts as contended for this long after another region has used it, and for at least three rounds.
+ */
 const CONTENDED_MS = 1_000;
 const CONTENDED_ROUND_TRIPS = 6;
 

@@ -36,6 +36,8 @@ const CATCH_UP_MS = 10_000;
 const AWAITED_MS_MAX = 4_000;
 const TICK_MS = 250;
 const IN_FLIGHT_MAX = 256;
+/** A proposer that still runs is probably just overloaded, and many completions would make that worse. */
+const ROUNDS_BESIDE_PROPOSER_MAX = 2;
 
 interface Unfinished {
   /** The storage key of the record. */
@@ -43,8 +45,11 @@ interface Unfinished {
   readonly hash: number;
   /** The metadata of the accepted record, or null if it is not known. */
   accepted: Bytes | null;
-  /** The member that is expected to commit it. 0 if none is, or once a completion has been tried. */
+  /** The member that is expected to commit it, or 0, and the session of its process. */
   proposer: MemberId;
+  session: number;
+  /** Whether the value has been checked since it was accepted. */
+  wasChecked: boolean;
   /** Since when the value could have been completed, and when to look at it next, in monotonic ms. */
   sinceMs: number;
   dueMs: number;
@@ -66,7 +71,9 @@ export class UnfinishedWrites extends Timer {
   readonly #deps: CoordinatorDeps;
   readonly #conditionals: Pick<Conditionals, "ask">;
   readonly #keys = new ByteMap<Unfinished>();
+  /** The keys that are being checked or completed, and those of them that have reached a Paxos round. */
   #inFlight = 0;
+  #rounds = 0;
 
   constructor(deps: CoordinatorDeps, conditionals: Pick<Conditionals, "ask">) {
     super();
@@ -117,6 +124,8 @@ export class UnfinishedWrites extends Timer {
       hash,
       accepted: null,
       proposer: 0,
+      session: 0,
+      wasChecked: true,
       sinceMs: timers.nowMs(),
       dueMs: timers.nowMs() + ABANDONED_SHARE * limits.completeAfterMs,
       isFinished: false,
@@ -129,11 +138,13 @@ export class UnfinishedWrites extends Timer {
   }
 
   #onAccepting(storageKey: Bytes, { ballot, record }: PaxosProposal): void {
-    const { timers, placement, storage, limits } = this.#deps;
+    const { timers, placement, peers, storage, limits } = this.#deps;
     const entry = this.#entryOf(storageKey);
     if (entry.isFinished) entry.sinceMs = timers.nowMs();
     entry.accepted = copyBytes(metadataOf(record));
     entry.proposer = ballot.member;
+    entry.session = peers.session(ballot.member);
+    entry.wasChecked = false;
     entry.dueMs = timers.nowMs() + limits.completeAfterMs;
     entry.isFinished = false;
     // Only global keys are acknowledged before a quorum has the commit, so only they pay for a mark. It
@@ -156,11 +167,16 @@ export class UnfinishedWrites extends Timer {
     if (this.#keys.size > 0) timers.after(this, TICK_MS);
   }
 
-  #isDue({ dueMs, proposer }: Unfinished, nowMs: number): boolean {
-    const { self, peers, limits } = this.#deps;
-    const hasLostProposer = proposer !== 0 && proposer !== self && !peers.reachable(proposer);
-    const earlierMs = hasLostProposer ? (1 - ABANDONED_SHARE) * limits.completeAfterMs : 0;
-    return this.#inFlight < IN_FLIGHT_MAX && nowMs >= dueMs - earlierMs;
+  #isDue(entry: Unfinished, nowMs: number): boolean {
+    const isAbandoned = !entry.wasChecked && !this.#hasProposer(entry);
+    const earlierMs = isAbandoned ? (1 - ABANDONED_SHARE) * this.#deps.limits.completeAfterMs : 0;
+    return this.#inFlight < IN_FLIGHT_MAX && nowMs >= entry.dueMs - earlierMs;
+  }
+
+  /** Whether the process that has proposed the value can still be reached. */
+  #hasProposer({ proposer, session }: Unfinished): boolean {
+    const { self, peers } = this.#deps;
+    return proposer === self || (peers.reachable(proposer) && peers.session(proposer) === session);
   }
 
   #hasQuorum(storageKey: Bytes): boolean {
@@ -174,12 +190,14 @@ export class UnfinishedWrites extends Timer {
       entry.sinceMs = nowMs;
       return;
     }
-    entry.proposer = 0;
+    entry.wasChecked = true;
     entry.isCompleting = true;
     this.#inFlight++;
     this.#deps.acceptor.prepare(NO_BALLOT, storageKey, EMPTY_BYTES, {
       onPrepared: (code, { unfinished }) => {
         if (code === "OK" && unfinished.length === 0) this.#end(entry, null);
+        else if (this.#rounds >= ROUNDS_BESIDE_PROPOSER_MAX && this.#hasProposer(entry))
+          this.#end(entry, TICK_MS);
         else this.#complete(entry, storageKey);
       },
       onAccepted: () => undefined,
@@ -191,15 +209,16 @@ export class UnfinishedWrites extends Timer {
     const { self, placement, limits } = this.#deps;
     const namespace = namespaceOfRecordKey(storageKey);
     const key = keyOfRecordKey(storageKey);
+    this.#rounds++;
     this.#conditionals.ask(
       { ...BLANK_CONDITIONAL, namespace, key, isCompletion: true, timeoutMs: limits.requestTimeoutMs },
       {
-        // After a move or a takeover, the round goes to other members, and leaves this row as it is.
-        onConditionalEnd: ({ code }) =>
-          this.#end(
-            entry,
-            code !== "OK" ? RETRY_MS : placement.isAcceptor(self, storageKey) ? CATCH_UP_MS : null,
-          ),
+        onConditionalEnd: ({ code }) => {
+          this.#rounds--;
+          // After a move or a takeover, the round goes to other members, and leaves this row as it is.
+          if (code !== "OK") this.#end(entry, RETRY_MS);
+          else this.#end(entry, placement.isAcceptor(self, storageKey) ? CATCH_UP_MS : null);
+        },
       },
     );
   }
@@ -209,7 +228,7 @@ export class UnfinishedWrites extends Timer {
     this.#inFlight--;
     entry.isCompleting = false;
     // A value that has been accepted in the meantime has its own time.
-    if (entry.proposer !== 0) return;
+    if (!entry.wasChecked) return;
     if (delayMs === null) entry.isFinished = true;
     else entry.dueMs = this.#deps.timers.nowMs() + delayMs;
   }
