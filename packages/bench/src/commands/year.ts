@@ -30,7 +30,7 @@ export function addYear(program: Command): void {
   program
     .command("year")
     .description(
-      "measure the seconds that a year of faults costs an application (needs root; takes 25 minutes)",
+      "measure the seconds that a year of faults costs an application (needs root; takes 40 minutes)",
     )
     .addOption(regions.choices(SHAPES.map(String)))
     .option("--write", `replace the measured rows in ${RESULTS_FILE} and in the tables of the documents`)
@@ -53,14 +53,10 @@ async function year(flags: YearFlags): Promise<void> {
     rows = mergedRows(rows, [row]);
     if (flags.write === true) writeResults(rows);
   };
-  const runs = await Promise.allSettled(
-    plans.map((plan) => runYear(plan.regions, plan.events, options, onRow)),
-  );
+  const errors: string[] = [];
+  // The clusters take turns, because together they would fill two cores.
+  for (const plan of plans) errors.push(...(await runYear(plan.regions, plan.events, options, onRow)));
   deliver({ rows }, `${yearTable(rows)}\n\n${costsText(rows)}\n`, flags);
-  const errors = runs.flatMap((run) => {
-    if (run.status === "rejected") throw run.reason;
-    return run.value;
-  });
   if (errors.length > 0) throw new BenchFailure("EVENT", errors.join("\n"));
   if (missesOf(rows).length > 0) process.exitCode = EXIT.missed;
 }

@@ -4,7 +4,9 @@ import type { LatencySummary } from "../open-loop/latencies.ts";
 export const POLICIES = ["siblings", "lww", "merge", "strong"] as const;
 const COMMANDS = ["GET", "SET", "INCR"] as const;
 
-/** `INCR` is measured only under the default policy. Under `merge` and `strong`, it costs as much as `SET`. */
+/**
+ * `INCR` is measured only under the default policy. Under `merge` and `strong`, it costs as much as `SET`.
+ */
 export function commandsOf(policy: Plan["policy"]): readonly Cell["command"][] {
   return COMMANDS.filter((command) => command !== "INCR" || policy === "siblings");
 }
