@@ -22,6 +22,8 @@ export interface YearOptions {
 
 /** `GET` and `SET` requests per second under each policy, from all regions together. */
 const RATE = 15;
+/** Nine members use one of two cores even while idle, so they get fewer requests. */
+const RATE_IN_REGIONS = 6;
 /** A fault that comes and goes could escape a single run of `kvorum status`. */
 const STATUS_SAMPLES = 3;
 /** An event is over when the cluster is healthy, and has served all requests for this long. */
@@ -65,10 +67,11 @@ class YearStage {
 
   static async start(resources: RunResources, regions: number, seconds: number): Promise<YearStage> {
     const cluster = await LabCluster.start(resources, regions);
+    const rate = String(regions === 1 ? RATE : RATE_IN_REGIONS / regions);
     const applications = cluster.regions.map((region) => {
       writeFileSync(cluster.path(`${region}-client.mjs`), guideClientSource(region));
       const host = applicationHostOf(region);
-      const [program = "", ...words] = cluster.nodeOn(host, APPLICATION, region, String(RATE / regions));
+      const [program = "", ...words] = cluster.nodeOn(host, APPLICATION, region, rate);
       return resources.spawn(host, program, words, { hasIpc: true });
     });
     await Promise.all(applications.map((application) => application.nextMessage("started")));
