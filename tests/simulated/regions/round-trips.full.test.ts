@@ -103,6 +103,7 @@ function contended(code: CoreCode): string[] {
   for (const [name, trips] of Object.entries({
     "one client in each region": hotKey(c, [EU, US, ASIA]),
     "three clients at each member": hotKey(c, [...everyMember, ...everyMember, ...everyMember]),
+    "clients that are slow to ask again": hotKey(c, everyMember, () => 15_000 + random.below(10_000)),
     "clients that pause": hotKey(c, everyMember, () => random.below(400_000)),
   })) {
     const [median = 0, slowest = 0] = [trips[trips.length >> 1], trips.at(-1)];

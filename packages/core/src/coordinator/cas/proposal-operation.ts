@@ -31,7 +31,7 @@ import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer
 import type { KeyEntry, RecordHandler } from "../../storage/records/key-entry.ts";
 import type { PreparedReply } from "../../wire/messages.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
-import { distantLingerMs, lingerMs, lingerTarget } from "../operation/linger.ts";
+import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
 import { Commit } from "../write/commit.ts";
 import { Acceptors } from "./acceptors.ts";
@@ -41,6 +41,7 @@ import { BATCH_MAX, Batch } from "./batch.ts";
 import type { ConditionalJob } from "./conditional-job.ts";
 import { GAVE_WAY, givesWay } from "./giving-way.ts";
 import { type ProposalPlan, answerAll, refuseAll } from "./plan.ts";
+import { ReturningClients } from "./returning-clients.ts";
 
 /**
  * For each phase, the phases that may precede it. Four are outside Paxos. `opening`: reading this member's
@@ -97,6 +98,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
   readonly #queue: ConditionalJob[];
   readonly #ended: () => void;
   readonly #acceptors: Acceptors;
+  readonly #returning = new ReturningClients();
   /** The highest competing ballot that an acceptor has reported. The next ballot must exceed it. */
   #outbid: Ballot = NO_BALLOT;
   #batch = new Batch([], 0, 0);
@@ -124,6 +126,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   /** Called when a job joins the queue. */
   onQueued(): void {
+    this.#returning.onArrived(this.deps.timers.nowMs());
     if (this.#queue.length >= this.#phase.lingersFor) this.start();
   }
 
@@ -175,6 +178,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   #decide(): void {
     const batch = this.#batch;
+    this.#returning.prepareMs = this.deps.timers.nowMs() - this.#phase.beganMs;
     batch.dropTimedOut();
     if (batch.jobs.length === 0) return this.#refuse("TIMEOUT", "");
     const decision = this.#attempt.decide(this.deps, this.#acceptors, batch);
@@ -284,12 +288,16 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     const target = isDistant
       ? BATCH_MAX
       : Math.min(lingerTarget(batch.jobs.length, this.#queue.length), BATCH_MAX);
+    const nowMs = timers.nowMs();
+    const waitMs = isDistant
+      ? this.#returning.onAnswered(batch.jobs.length, nowMs)
+      : lingerMs(nowMs - batch.beganMs);
     answerAll(this.deps, plan, this.#endCommit());
     if (this.#phase.name !== "committing" || this.#queue.length >= target) return this.start();
     batch.jobs = [];
     this.#enter("lingering");
     this.#phase.lingersFor = target;
-    timers.after(this, (isDistant ? distantLingerMs : lingerMs)(timers.nowMs() - batch.beganMs));
+    timers.after(this, waitMs);
   }
 
   /** Fails all jobs of the batch and begins the next one. Proposed jobs end in `UNKNOWN` (`refuseAll`). */

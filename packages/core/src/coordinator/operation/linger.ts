@@ -6,7 +6,6 @@
  */
 
 const LINGER_MS_MAX = 5;
-const DISTANT_LINGER_MS_MAX = 20;
 const ANSWERED_MIN = 4;
 
 /** Number of waiting requests at which the next round stops lingering and begins. 0 means do not linger. */
@@ -17,12 +16,4 @@ export function lingerTarget(answered: number, waiting: number): number {
 /** The longest wait after a round of `roundMs`. Waiting longer than a round would not pay off. */
 export function lingerMs(roundMs: number): number {
   return Math.min(roundMs, LINGER_MS_MAX);
-}
-
-/**
- * The wait after a round that has answered clients in other regions. They need a round trip to ask again, and
- * so does the next prepare phase. With this head start they join that round, instead of just missing it.
- */
-export function distantLingerMs(roundMs: number): number {
-  return Math.min(roundMs / 16, DISTANT_LINGER_MS_MAX);
 }
