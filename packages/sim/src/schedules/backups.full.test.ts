@@ -471,8 +471,8 @@ testPlanted([
     patches: [
       patch(
         EXPORT,
-        "import { mergeRecords }",
-        'import { versionsOf } from "../../algorithms/version/record.ts";\nimport { mergeRecords }',
+        "import { mergeRecords,",
+        'import { versionsOf } from "../../algorithms/version/record.ts";\nimport { mergeRecords,',
       ),
       patch(
         EXPORT,

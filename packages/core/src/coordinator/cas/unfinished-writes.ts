@@ -69,13 +69,13 @@ export interface AwaitedValue {
 
 export class UnfinishedWrites extends Timer {
   readonly #deps: CoordinatorDeps;
-  readonly #conditionals: Pick<Conditionals, "ask">;
+  readonly #conditionals: Pick<Conditionals, "ask" | "proposers">;
   readonly #keys = new ByteMap<Unfinished>();
   /** The keys that are being checked or completed, and those of them that have reached a Paxos round. */
   #inFlight = 0;
   #rounds = 0;
 
-  constructor(deps: CoordinatorDeps, conditionals: Pick<Conditionals, "ask">) {
+  constructor(deps: CoordinatorDeps, conditionals: Pick<Conditionals, "ask" | "proposers">) {
     super();
     this.#deps = deps;
     this.#conditionals = conditionals;
@@ -168,6 +168,8 @@ export class UnfinishedWrites extends Timer {
   }
 
   #isDue(entry: Unfinished, nowMs: number): boolean {
+    // This member's own proposer is still working on the key, if slowly.
+    if (this.#conditionals.proposers.isBusy(entry.key)) return false;
     const isAbandoned = !entry.wasChecked && !this.#hasProposer(entry);
     const earlierMs = isAbandoned ? (1 - ABANDONED_SHARE) * this.#deps.limits.completeAfterMs : 0;
     return this.#inFlight < IN_FLIGHT_MAX && nowMs >= entry.dueMs - earlierMs;
