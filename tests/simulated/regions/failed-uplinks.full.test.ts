@@ -24,7 +24,7 @@ const FAULTS: Record<string, (c: Regions, links: Links) => void> = {
 };
 
 /** Returns the seconds that a key of each region, and one that all regions share, lose outside `region`. */
-function secondsLost(region: number, fault: string): number[] {
+function secondsLost(region: number, fault: string): Record<"own" | "shared", number> {
   const c = new Regions(core);
   const faulty = c.sim.regionOf(3 * region);
   const others = c.sim.ids.filter((id) => !faulty.includes(id));
@@ -48,13 +48,16 @@ function secondsLost(region: number, fault: string): number[] {
     faulty.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const])),
   );
   c.sim.pass(1_000 * SECONDS);
-  return Object.values(lost);
+  return lost;
 }
 
 test.each(
   (IS_NIGHTLY ? [1, 2, 3] : [1]).flatMap((region) =>
     Object.keys(FAULTS).map((fault) => [region, fault] as const),
   ),
-)("the other regions lose at most two seconds if region %i %s", (region, fault) => {
-  expect(Math.max(...secondsLost(region, fault))).toBeLessThanOrEqual(2);
+)("the other regions lose only the first seconds if region %i %s", (region, fault) => {
+  const { own, shared } = secondsLost(region, fault);
+  expect(own).toBeLessThanOrEqual(2);
+  // A region needs about four seconds to find that it loses packets, and preempts the others until then.
+  expect(shared).toBeLessThanOrEqual(fault.includes("packets") ? 4 : 2);
 });
