@@ -8,7 +8,7 @@ import { ServerProcess, type SpawnOptions } from "./server-process.ts";
 
 /** The flags and environment of a member in production. */
 const NODE_FLAGS = ["--max-semi-space-size=32"];
-export const NODE_ENVIRONMENT = {
+const NODE_ENVIRONMENT = {
   UV_THREADPOOL_SIZE: "8",
   MALLOC_ARENA_MAX: "2",
   MALLOC_MMAP_THRESHOLD_: "262144",

@@ -1,4 +1,4 @@
-/** Starts a kvorum cluster, using the same entry script as in production. */
+/** Starts a kvorum cluster as users do. */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -7,7 +7,7 @@ import { renderConfig, type ConfigInput } from "@kvorum/server/config-text";
 import { targetOf, type DriverTarget } from "../open-loop/plan.ts";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { runProgram } from "../processes/run-program.ts";
-import { NODE_ENVIRONMENT, type RunResources } from "../processes/run-resources.ts";
+import type { RunResources } from "../processes/run-resources.ts";
 import type { ServerProcess } from "../processes/server-process.ts";
 import { yieldCpu } from "../processes/yield-cpu.ts";
 import { askAdmin, haveMetAll } from "./ask.ts";
@@ -40,7 +40,7 @@ export interface KvorumOptions {
   readonly onSpawned?: (index: number, pid: number) => void;
 }
 
-/** The flags for `node` with which a checkout starts its members in production. */
+/** The flags for `node` that a checkout's `kvorum start` sets on Node 24. */
 async function memberFlagsOf(checkout: string): Promise<readonly string[]> {
   const file = resolve(checkout, "packages/cli/dist/host/node-tuning.js");
   if (!existsSync(file))
@@ -71,7 +71,8 @@ export class KvorumCluster implements System {
 
   static async start(resources: RunResources, options: KvorumOptions = {}): Promise<KvorumCluster> {
     const { limits = {}, clients = {}, namespaces = [], log = {}, isSecure = false, memoryBytes } = options;
-    const flags = [...(await memberFlagsOf(options.checkout ?? THIS_CHECKOUT)), ...(options.flags ?? [])];
+    const tuning = await memberFlagsOf(options.checkout ?? THIS_CHECKOUT);
+    const flags = options.flags === undefined ? [] : [...tuning, ...options.flags];
     const cluster = new KvorumCluster(resources, { ...options, flags });
     const members = Array.from({ length: options.members ?? MEMBERS }, () => cluster.#newMember());
     const tls = isSecure ? { tls: await cluster.#secure(members) } : {};
@@ -149,16 +150,9 @@ export class KvorumCluster implements System {
   /** Starts a new member with `kvorum start --join`, without waiting for it. */
   add(): ServerProcess {
     const member = this.#newMember();
-    const { limits = {}, log = {}, flags = [], environmentOf, onSpawned } = this.#options;
+    const { limits = {}, log = {} } = this.#options;
     this.#writeConfig(member.name, { members: [member], limits, log });
-    const index = this.processes.length;
-    const start = ["start", "--config", this.#configFile(member.name), "--join", this.#address];
-    const words = [...flags, this.#launcher, ...start];
-    const env = { ...NODE_ENVIRONMENT, ...environmentOf?.(index) };
-    const server = this.#resources.spawn(member.name, process.execPath, words, { env });
-    this.processes.push(server);
-    onSpawned?.(index, server.pid);
-    return server;
+    return this.#spawn(this.processes.length, member.name, "--join", this.#address);
   }
 
   /** Removes the member that joined last, and waits until its partitions have moved. */
@@ -170,7 +164,17 @@ export class KvorumCluster implements System {
 
   /** Runs the `kvorum` command against the first member, on idle CPU time. Rejects unless it succeeds. */
   command(...words: readonly string[]): Promise<string> {
-    return runProgram(process.execPath, [this.#launcher, ...words, "--server", this.#address], yieldCpu);
+    return runProgram(process.execPath, this.commandLine(...words), yieldCpu);
+  }
+
+  /** Like `command`, at the normal priority, for a command that is itself measured. */
+  run(...words: readonly string[]): Promise<string> {
+    return runProgram(process.execPath, this.commandLine(...words));
+  }
+
+  /** The arguments for `node` that run the `kvorum` command against the first member. */
+  commandLine(...words: readonly string[]): string[] {
+    return [this.#launcher, ...words, "--server", this.#address];
   }
 
   get #launcher(): string {
@@ -215,11 +219,16 @@ export class KvorumCluster implements System {
     writeFileSync(this.#configFile(self), renderConfig({ ...own, ...settings }));
   }
 
-  #spawn(index: number, name: string): ServerProcess {
-    const { checkout, flags = [], environmentOf, onSpawned } = this.#options;
-    const entry = resolve(checkout ?? THIS_CHECKOUT, "packages/cli/dist/bundle/main.js");
-    const words = [...flags, entry, "--config", this.#configFile(name)];
-    const server = this.#resources.node(name, words, environmentOf?.(index));
+  /** Runs `kvorum start`, as users do. A member with a hook needs an IPC channel, and so another entry. */
+  #spawn(index: number, name: string, ...join: readonly string[]): ServerProcess {
+    const { checkout = THIS_CHECKOUT, flags = [], environmentOf, onSpawned } = this.#options;
+    const config = ["--config", this.#configFile(name), ...join];
+    const env = environmentOf?.(index) ?? {};
+    const entry = resolve(checkout, "packages/cli/dist/bundle/main.js");
+    const server =
+      flags.length > 0 && join.length === 0
+        ? this.#resources.node(name, [...flags, entry, ...config], env)
+        : this.#resources.spawn(name, process.execPath, [...flags, this.#launcher, "start", ...config], { env });
     this.processes[index] = server;
     onSpawned?.(index, server.pid);
     return server;
