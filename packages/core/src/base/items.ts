@@ -22,11 +22,20 @@ export function encodeItems(items: readonly Bytes[]): Bytes {
 /** Returns views of the items, or null if `bytes` end within one. */
 export function decodeItems(bytes: Bytes): Bytes[] | null {
   const items: Bytes[] = [];
-  for (let at = 0; at < bytes.length;) {
-    let length = 0;
-    for (let i = 0; i < ITEM_EXTRA_BYTES; i++) length = length * 256 + (bytes[at++] ?? 0);
-    if (at + length > bytes.length) return null;
-    items.push(bytes.subarray(at, (at += length)));
-  }
-  return items;
+  let at = 0;
+  while (at < bytes.length) items.push(bytes.subarray(at + ITEM_EXTRA_BYTES, (at = itemEnd(bytes, at))));
+  return at === bytes.length ? items : null;
+}
+
+/** Like `decodeItems`, but returns only where each item's length begins, and then the end of `bytes`. */
+export function itemOffsets(bytes: Bytes): number[] | null {
+  const offsets = [0];
+  let at = 0;
+  while (at < bytes.length) offsets.push((at = itemEnd(bytes, at)));
+  return at === bytes.length ? offsets : null;
+}
+
+function itemEnd(bytes: Bytes, at: number): number {
+  const low = ((bytes[at + 1] ?? 0) << 16) | ((bytes[at + 2] ?? 0) << 8) | (bytes[at + 3] ?? 0);
+  return at + ITEM_EXTRA_BYTES + (bytes[at] ?? 0) * 0x100_0000 + low;
 }

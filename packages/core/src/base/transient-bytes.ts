@@ -32,3 +32,14 @@ export function transientCopy(bytes: Bytes): Bytes {
   copy.set(bytes);
   return copy;
 }
+
+/** Returns a short-lived array with the bytes of all `parts`. */
+export function joinBytes(parts: readonly Bytes[]): Bytes {
+  const joined = transientBytes(parts.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const part of parts) {
+    joined.set(part, at);
+    at += part.length;
+  }
+  return joined;
+}

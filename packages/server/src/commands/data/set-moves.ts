@@ -1,6 +1,7 @@
 /** SMOVE, SUNIONSTORE, SINTERSTORE and SDIFFSTORE. As in RENAME, each step is atomic for one key. */
 import { type Bytes, type Limits, OUTCOMES, type Task, bytesEqual, encodeItems } from "@kvorum/core";
-import { type Entries, KeyState, WRONG_TYPE } from "../../programs/commands/key-state.ts";
+import type { Entries } from "../../programs/commands/entries.ts";
+import { KeyState, WRONG_TYPE } from "../../programs/commands/key-state.ts";
 import { COMBINATIONS } from "../../programs/commands/sets.ts";
 import { collectionRefusal } from "../../programs/commands/stored-form.ts";
 import { decodeAnswer, encodeProgram } from "../../programs/program.ts";

@@ -38,7 +38,7 @@ test("a sorted set that a join has made very large can be listed and shrunk, but
   const held = filled("zset", 25_000, (at) => [at, at]);
   for (const read of ["zrange k 0 -1 withscores", "zscan k 0"]) expect(outcome(held, read)).toBe("same");
   expect(outcome(held, "zpopmin k 20000")).toBe("changed");
-  expect(outcome(held, "zrank k 1", "zrank k 2", "zrank k 3")).toBe("LIMIT");
+  expect(outcome(held, "zrange k 0 -1", "zrange k 0 -1", "zrange k 0 -1")).toBe("LIMIT");
 });
 
 test("setting a score to its current value changes nothing, regardless of notation", () => {

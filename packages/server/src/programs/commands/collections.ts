@@ -5,23 +5,18 @@ import { argument, latin1, wholeNumber } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
 import { type KeyCommand, SYNTAX_ERROR, bigIntegerAt, fail, integerAt } from "./key-command.ts";
-import { Abort, ENTRY_US, type Entries, type Entry, type KeyState, type NamedType } from "./key-state.ts";
+import { ENTRY_US, type Entry } from "./entries.ts";
+import { Abort, type KeyState, type NamedType } from "./key-state.ts";
 
 /** Glob matching steps per microsecond (a conservative estimate). */
 const GLOB_STEPS_PER_US = 200;
 
 export function listed(key: KeyState, type: NamedType): Entry[] {
-  const entries = key.entries(type);
-  key.charge(entries.size * ENTRY_US);
-  return [...entries.values()];
+  return key.entries(type).list();
 }
 
 export function namesOf(entries: readonly Entry[]): Bytes[] {
   return entries.map((entry) => argument(entry, 0));
-}
-
-export function lookUp(entries: Entries, name: Bytes): Entry | undefined {
-  return entries.get(latin1(name));
 }
 
 /** Removes the fields or members `names`, and returns how many there were. */
@@ -117,11 +112,6 @@ export function wordAt<const Word extends string>(
 ): Word | undefined {
   const given = args[index];
   return words.find((word) => given !== undefined && isWord(given, word));
-}
-
-/** The elements from index `first` to `last`, inclusive. A negative index counts from the end. */
-export function between<Item>(all: readonly Item[], first: number, last: number): Item[] {
-  return all.slice(first, last === -1 ? all.length : last + 1);
 }
 
 export function keyCountOf(args: readonly Bytes[]): number {

@@ -12,7 +12,8 @@ import {
   encodeItems,
 } from "@kvorum/core";
 import { fail } from "./key-command.ts";
-import { Abort, ENTRY_US } from "./key-state.ts";
+import { ENTRY_US } from "./entries.ts";
+import { Abort } from "./key-state.ts";
 import { decodeScore, encodeScore } from "./scores.ts";
 import { type CollectionType, type SizeLimits, maxCollectionBytes, isWellFormed } from "./stored-form.ts";
 

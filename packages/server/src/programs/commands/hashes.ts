@@ -2,7 +2,7 @@
 import { type Bytes, addDecimals } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
 import { OK, type Reply } from "../../protocol/reply.ts";
-import { listed, lookUp, namesOf, randomEntries, removeAll, scan } from "./collections.ts";
+import { listed, namesOf, randomEntries, removeAll, scan } from "./collections.ts";
 import { type KeyCommand, bigIntegerAt, fail, keyCommands, wrongArity } from "./key-command.ts";
 import type { KeyState } from "./key-state.ts";
 import { decimalSum, integerSum } from "./strings.ts";
@@ -21,7 +21,7 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
   "hgetall 2 2.0.0 readonly": {
     summary: "Get all fields and values",
     carriesValues: true,
-    apply: (key) => ({ map: listed(key, "hash").flat() }),
+    apply: (key) => ({ map: key.entries("hash").items() }),
   },
   "hkeys 2 2.0.0 readonly": {
     summary: "Get all fields",
@@ -107,7 +107,7 @@ export const HASH_COMMANDS: readonly KeyCommand[] = keyCommands("hash", {
 });
 
 function valueOf(key: KeyState, field: Bytes): Bytes | null {
-  return lookUp(key.entries("hash"), field)?.[1] ?? null;
+  return key.entries("hash").get(field)?.[1] ?? null;
 }
 
 function valuesOf(key: KeyState, fields: readonly Bytes[]): Reply {

@@ -6,7 +6,8 @@ import { argument } from "../../protocol/arguments.ts";
 import { decimalOf } from "../../protocol/decimal.ts";
 import type { Reply } from "../../protocol/reply.ts";
 import { type ExpiryUnit, NOT_AN_INTEGER } from "./expiry-time.ts";
-import { Abort, CommandError, type Entries, type KeyState } from "./key-state.ts";
+import type { Entries } from "./entries.ts";
+import { Abort, CommandError, type KeyState } from "./key-state.ts";
 
 export interface KeyCommand extends KeyPositions {
   /** These are as in Redis's `COMMAND`, and described in `CommandInfo`. */

@@ -12,9 +12,10 @@ import {
   bytesEqual,
   decodeItems,
   encodeItems,
+  itemOffsets,
   putsOf,
 } from "@kvorum/core";
-import { latin1 } from "../../protocol/arguments.ts";
+import { ENTRY_US, Entries, type Entry, STEP_US } from "./entries.ts";
 
 /** An error reply of one command, which has changed nothing. The message begins with the error code. */
 export class CommandError extends Error {}
@@ -29,17 +30,11 @@ export const WRONG_TYPE = `${OUTCOMES.WRONGTYPE.resp} ${OUTCOMES.WRONGTYPE.text}
 
 /** The collections whose entries have names. */
 export type NamedType = Exclude<ValueType, "string" | "list">;
-/** `[field, value]` of a hash, `[member]` of a set, or `[member, score]` of a sorted set. */
-export type Entry = readonly Bytes[];
-/** The entries in order of insertion, even in a sorted set, by their field or member as Latin-1. */
-export type Entries = Map<string, Entry>;
 
 /** Maximum CPU time for the commands of a transaction, in µs, because they block the event loop. */
 const COST_US_MAX = 50_000;
 /** The limit is raised to allow this many passes over a collection: to decode it, list it, and more. */
 const PASSES_MIN = 2.5;
-/** CPU time for decoding or encoding one field or member, in µs. */
-export const ENTRY_US = 0.5;
 /** CPU time for copying the reference to one element of a list, in µs. */
 export const COPY_US = 0.005;
 
@@ -101,12 +96,15 @@ export class KeyState {
   /** The entries; none if there is no value. To change it, use `put` and `remove`. Throws `WRONGTYPE`. */
   entries(type: NamedType): Entries {
     this.#expect(type);
-    if (this.#held === null) return new Map();
-    if (this.#decoded instanceof Map) return this.#decoded;
-    const items = this.#decode(this.#held);
-    const entries = entriesOf(items, ITEMS_PER_FIELD[type]);
-    if (entries.size * ITEMS_PER_FIELD[type] !== items.length) throw malformed(type);
-    this.#decoded = entries;
+    if (this.#decoded instanceof Entries) return this.#decoded;
+    const stored = this.#held?.value ?? EMPTY_BYTES;
+    const offsets = itemOffsets(stored);
+    const width = ITEMS_PER_FIELD[type];
+    if (offsets === null || (offsets.length - 1) % width !== 0) throw malformed(type);
+    const entries = new Entries(stored, offsets, width, (us) => this.charge(us));
+    this.#allowPasses(type, entries.size);
+    this.charge(entries.size * STEP_US);
+    if (this.#held !== null) this.#decoded = entries;
     return entries;
   }
 
@@ -114,8 +112,12 @@ export class KeyState {
   list(): readonly Bytes[] {
     this.#expect("list");
     if (this.#held === null) return [];
-    if (this.#decoded === null || this.#decoded instanceof Map) this.#decoded = this.#decode(this.#held);
-    return this.#decoded;
+    if (this.#decoded !== null && !(this.#decoded instanceof Entries)) return this.#decoded;
+    const elements = decodeItems(this.#held.value);
+    if (elements === null) throw malformed("list");
+    this.#allowPasses("list", elements.length);
+    this.charge(elements.length * ENTRY_US);
+    return (this.#decoded = elements);
   }
 
   /** Stores a changed copy of `list()`, and keeps the expiry. An empty one removes the key. */
@@ -134,9 +136,7 @@ export class KeyState {
   put(type: NamedType, entry: Entry, amount?: Bytes): boolean {
     const entries = this.entries(type);
     const [field = EMPTY_BYTES, value = EMPTY_BYTES] = entry;
-    const name = latin1(field);
-    const old = entries.get(name);
-    entries.set(name, entry);
+    const old = entries.set(entry);
     // As in Redis, only HSET counts as a change for WATCH even if it stores the existing value.
     if (old === undefined || type === "hash" || !bytesEqual(old[1] ?? EMPTY_BYTES, value))
       this.#store(type, EMPTY_BYTES, entries);
@@ -147,7 +147,7 @@ export class KeyState {
   /** Removes a field or member, and the key with its last. Returns whether it existed. Throws `WRONGTYPE`. */
   remove(type: NamedType, field: Bytes): boolean {
     const entries = this.entries(type);
-    if (!entries.delete(latin1(field))) return false;
+    if (!entries.delete(field)) return false;
     this.#edits.push({ kind: "remove", field, value: EMPTY_BYTES });
     if (entries.size === 0) this.#clear();
     else this.#store(type, EMPTY_BYTES, entries);
@@ -230,16 +230,11 @@ export class KeyState {
     };
   }
 
-  #decode({ type, value }: LiveValue): Bytes[] {
-    const items = decodeItems(value);
-    const width = Math.max(1, ITEMS_PER_FIELD[type]);
-    if (items === null || items.length % width !== 0) throw malformed(type);
-    const passUs = (items.length / width) * ENTRY_US;
+  /** Raises the limit of the CPU time for a collection of `count` entries. */
+  #allowPasses(type: ValueType, count: number): void {
     // The join of several regions' values can be very large, and it must remain possible to list it or to
     // shrink it. A sorted set must be sorted for that too.
-    this.#costUsMax = Math.max(this.#costUsMax, (type === "zset" ? 2 : 1) * PASSES_MIN * passUs);
-    this.charge(passUs);
-    return items;
+    this.#costUsMax = Math.max(this.#costUsMax, (type === "zset" ? 2 : 1) * PASSES_MIN * count * ENTRY_US);
   }
 
   #store(type: ValueType, value: Bytes, decoded: Entries | readonly Bytes[] | null): void {
@@ -261,8 +256,8 @@ export class KeyState {
   #encoded(): LiveValue | null {
     const decoded = this.#decoded;
     if (this.#held === null || decoded === null) return this.#held;
-    this.costUs += (decoded instanceof Map ? decoded.size : decoded.length) * ENTRY_US;
-    return { ...this.#held, value: encodeItems(decoded instanceof Map ? itemsOf(decoded) : decoded) };
+    this.costUs += decoded instanceof Entries ? decoded.encodingUs : decoded.length * ENTRY_US;
+    return { ...this.#held, value: decoded instanceof Entries ? decoded.encode() : encodeItems(decoded) };
   }
 
   #setExpiry(expiryMs: number): void {
@@ -275,19 +270,6 @@ export class KeyState {
   #expect(type: ValueType): void {
     if (this.#held !== null && this.#held.type !== type) throw new CommandError(WRONG_TYPE);
   }
-}
-
-function itemsOf(entries: Entries): Bytes[] {
-  const items: Bytes[] = [];
-  for (const entry of entries.values()) items.push(...entry);
-  return items;
-}
-
-function entriesOf(items: readonly Bytes[], width: number): Entries {
-  const entries: Entries = new Map();
-  for (let i = 0; i < items.length; i += width)
-    entries.set(latin1(items[i] ?? EMPTY_BYTES), items.slice(i, i + width));
-  return entries;
 }
 
 function malformed(type: ValueType): CommandError {

@@ -2,7 +2,7 @@
 import { type Bytes, bytesEqual } from "@kvorum/core";
 import { argument } from "../../protocol/arguments.ts";
 import { NULL_ARRAY, OK, type Reply } from "../../protocol/reply.ts";
-import { between, countAt, multiPop, signedCountAt, wordAt } from "./collections.ts";
+import { countAt, multiPop, signedCountAt, wordAt } from "./collections.ts";
 import {
   type Definition,
   type KeyCommand,
@@ -12,7 +12,8 @@ import {
   keyCommands,
   wrongArity,
 } from "./key-command.ts";
-import { COPY_US, ENTRY_US, type KeyState } from "./key-state.ts";
+import { ENTRY_US } from "./entries.ts";
+import { COPY_US, type KeyState } from "./key-state.ts";
 
 const ENDS = ["left", "right"] as const;
 type End = (typeof ENDS)[number];
@@ -122,7 +123,7 @@ export const LIST_COMMANDS: readonly KeyCommand[] = keyCommands("list", {
 function rangeOf(key: KeyState, args: readonly Bytes[]): Bytes[] {
   const first = integerAt(args, 2);
   const last = integerAt(args, 3);
-  return between(key.list(), first, last);
+  return key.list().slice(first, last === -1 ? Infinity : last + 1);
 }
 
 /** The indexes of `element` among the first `most` elements from the chosen end of the list. */

@@ -37,6 +37,33 @@ export function decodeScore(stored: Bytes): number {
   return parseDouble(latin1(stored)) + 0;
 }
 
+/** Up to this length, the error of an estimate stays below a quarter of `ESTIMATE_ERROR`. */
+const ESTIMATED_BYTES_MAX = 23;
+const ESTIMATE_ERROR = 1e-14;
+const [MINUS, POINT, ZERO] = [0x2d, 0x2e, 0x30];
+
+/** Like `decodeScore` for a range of `bytes`, and ten times as fast, but the last digits may be wrong. */
+export function estimateScore(bytes: Bytes, from: number, to: number): number {
+  if (to - from > ESTIMATED_BYTES_MAX) return decodeScore(bytes.subarray(from, to));
+  const isNegative = bytes[from] === MINUS;
+  let digits = 0;
+  let divisor = 0;
+  for (let at = isNegative ? from + 1 : from; at < to; at++) {
+    const digit = (bytes[at] ?? 0) - ZERO;
+    if (digit >= 0 && digit <= 9) {
+      digits = 10 * digits + digit;
+      divisor *= 10;
+    } else if (digit === POINT - ZERO) divisor = 1;
+    else return decodeScore(bytes.subarray(from, to));
+  }
+  return (isNegative ? -digits : digits) / (divisor || 1);
+}
+
+/** Compares two estimates like a comparator for sorting. Returns 0 if only the exact scores can tell. */
+export function orderOfEstimates(a: number, b: number): number {
+  return Math.abs(a - b) > ESTIMATE_ERROR * Math.abs(a) ? a - b : 0;
+}
+
 /** Formats a score with the fewest digits that identify it, and with an exponent where Redis 7.2 has one. */
 export function scoreText(score: number): string {
   if (score < 0 || Object.is(score, -0)) return `-${scoreText(-score)}`;

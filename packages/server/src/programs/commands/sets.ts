@@ -1,13 +1,11 @@
 /** Commands on sets, with Redis's rules and error texts. */
 import type { Bytes } from "@kvorum/core";
-import { argument } from "../../protocol/arguments.ts";
+import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import type { Reply } from "../../protocol/reply.ts";
 import {
   countAt,
   keyCountOf,
-  listed,
-  lookUp,
   namesOf,
   removeAll,
   sample,
@@ -15,10 +13,11 @@ import {
   signedCountAt,
 } from "./collections.ts";
 import { type Definition, type KeyCommand, SYNTAX_ERROR, fail, keyCommands } from "./key-command.ts";
-import { ENTRY_US, type Entries, type KeyState } from "./key-state.ts";
+import type { Entries } from "./entries.ts";
+import type { KeyState } from "./key-state.ts";
 
 export const COMBINATIONS = {
-  sunion: (sets) => [...new Map(sets.flatMap((set) => [...set])).values()].flat(),
+  sunion: (sets) => [...byName(sets.flatMap((set) => set.items())).values()],
   sinter: (sets) => filtered(sets, true),
   sdiff: (sets) => filtered(sets, false),
 } satisfies Record<string, (sets: readonly Entries[]) => Bytes[]>;
@@ -41,7 +40,7 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
   "smembers 2 1.0.0 readonly": {
     summary: "Get all members",
     carriesValues: true,
-    apply: (key) => ({ set: listed(key, "set").flat() }),
+    apply: (key) => ({ set: key.entries("set").items() }),
   },
   "srandmember -2 1.0.0 readonly": {
     summary: "Get random members",
@@ -92,7 +91,7 @@ export const SET_COMMANDS: readonly KeyCommand[] = keyCommands("set", {
 });
 
 function has(key: KeyState, member: Bytes): number {
-  return Number(lookUp(key.entries("set"), member) !== undefined);
+  return Number(key.entries("set").get(member) !== undefined);
 }
 
 function pop(key: KeyState, args: readonly Bytes[]): Reply {
@@ -107,7 +106,6 @@ function pop(key: KeyState, args: readonly Bytes[]): Reply {
 function combining(summary: string, ofSets: NonNullable<KeyCommand["ofSets"]>): Definition {
   const apply = (key: KeyState, args: readonly Bytes[]): Reply => {
     const set = key.entries("set");
-    key.charge(2 * set.size * ENTRY_US);
     return ofSets(args.length === 2 ? [set] : [set, set], args);
   };
   return { summary, lastKey: -1, carriesValues: true, ofSets, apply };
@@ -115,12 +113,17 @@ function combining(summary: string, ofSets: NonNullable<KeyCommand["ofSets"]>): 
 
 /** The members of the first set that all others have (`isShared`), or that none of them has. */
 function filtered([first, ...others]: readonly Entries[], isShared: boolean): Bytes[] {
-  const kept = new Map(first);
-  for (const other of others) {
+  const kept = byName(first?.items() ?? []);
+  for (const set of others) {
+    const other = byName(set.items());
     for (const name of isShared ? kept.keys() : other.keys())
       if (!isShared || !other.has(name)) kept.delete(name);
   }
-  return [...kept.values()].flat();
+  return [...kept.values()];
+}
+
+function byName(members: readonly Bytes[]): Map<string, Bytes> {
+  return new Map(members.map((member) => [latin1(member), member]));
 }
 
 /** Validates the arguments of SINTERCARD, and returns its `LIMIT`. */

@@ -3,7 +3,7 @@ import { type Bytes, sumDecimals } from "@kvorum/core";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import { NULL_ARRAY, type Reply } from "../../protocol/reply.ts";
-import { countAt, lookUp, multiPop, randomEntries, removeAll, scan, wordAt, between } from "./collections.ts";
+import { countAt, multiPop, randomEntries, removeAll, scan, wordAt } from "./collections.ts";
 import {
   type Definition,
   type KeyCommand,
@@ -13,7 +13,9 @@ import {
   keyCommands,
   wrongArity,
 } from "./key-command.ts";
-import { ENTRY_US, type KeyState } from "./key-state.ts";
+import { ENTRY_US } from "./entries.ts";
+import type { KeyState } from "./key-state.ts";
+import { type Bound, Ranking, type Scored } from "./ranking.ts";
 import { decodeScore, encodeScore, parseScore, scoreText, parseDouble } from "./scores.ts";
 
 const ADD_OPTIONS = ["nx", "xx", "gt", "lt", "ch", "incr"] as const;
@@ -41,11 +43,11 @@ export const SORTED_SET_COMMANDS: readonly KeyCommand[] = keyCommands("sorted-se
   "zrevrank -3 2.0.0 readonly fast": ranking("Get the rank of a member, from the highest score", "zrevrank"),
   "zcount 4 2.0.0 readonly fast": {
     summary: "Count the members in a range of scores",
-    apply: (key, args) => inRange(key, args, "byscore").length,
+    apply: (key, args) => inRange(key, args, "byscore").size,
   },
   "zlexcount 4 2.8.9 readonly fast": {
     summary: "Count the members in a lexicographical range",
-    apply: (key, args) => inRange(key, args, "bylex").length,
+    apply: (key, args) => inRange(key, args, "bylex").size,
   },
   "zrange -4 1.2.0 readonly": listing("Get a range of members"),
   "zrevrange -4 1.2.0 readonly": listing("Get members by rank, in reverse", "rank", true),
@@ -67,7 +69,7 @@ export const SORTED_SET_COMMANDS: readonly KeyCommand[] = keyCommands("sorted-se
     carriesValues: true,
     apply: (key, args) =>
       scan(key, "zset", args, () =>
-        ranked(key).map(({ member, score }) => [member, Buffer.from(double(key, score).double)]),
+        new Ranking(key).slice(0, Infinity, false).map(({ member, score }) => [member, Buffer.from(double(key, score).double)]),
       ),
   },
   "zadd -4 1.2.0 write denyoom fast": {
@@ -102,7 +104,7 @@ function double(key: KeyState, score: number): { double: string } {
 }
 
 function scoreOf(key: KeyState, member: Bytes): Reply {
-  const stored = lookUp(key.entries("zset"), member)?.[1];
+  const stored = key.entries("zset").get(member)?.[1];
   return stored === undefined ? null : double(key, decodeScore(stored));
 }
 
@@ -118,10 +120,13 @@ function ranking(summary: string, command: "zrank" | "zrevrank"): Definition {
   const apply: KeyCommand["apply"] = (key, args) => {
     if (args.length > 4) fail(wrongArity(command));
     if (args.length === 4 && !isWord(argument(args, 3), "withscore")) fail(SYNTAX_ERROR);
-    const wanted = latin1(argument(args, 2));
-    const rank = ranked(key, command === "zrevrank").findIndex(({ name }) => name === wanted);
-    if (args.length === 3) return rank < 0 ? null : rank;
-    return rank < 0 ? NULL_ARRAY : [rank, scoreOf(key, argument(args, 2))];
+    const member = argument(args, 2);
+    const stored = key.entries("zset").get(member)?.[1];
+    if (stored === undefined) return args.length === 3 ? null : NULL_ARRAY;
+    const all = new Ranking(key);
+    const below = all.rankOf(member, decodeScore(stored));
+    const rank = command === "zrank" ? below : all.size - 1 - below;
+    return args.length === 3 ? rank : [rank, scoreOf(key, member)];
   };
   return { summary, apply };
 }
@@ -148,9 +153,8 @@ function listing(summary: string, fixedKind?: RangeKind, isAlwaysReverse?: boole
       fail(`${SYNTAX_ERROR}, LIMIT is only supported in combination with either BYSCORE or BYLEX`);
     if (kind === "bylex" && hasScores)
       fail(`${SYNTAX_ERROR}, WITHSCORES not supported in combination with BYLEX`);
-    let found = inRange(key, args, kind, isReverse);
-    if (kind !== "rank")
-      found = offset < 0 ? [] : found.slice(offset, count < 0 ? undefined : offset + count);
+    const end = offset < 0 ? 0 : count < 0 ? Infinity : offset + count;
+    const found = selected(key, args, kind, isReverse, offset, end);
     key.charge((found.length * ENTRY_US) / 2);
     return hasScores ? { pairs: pairsOf(key, found) } : membersOf(found);
   };
@@ -160,13 +164,13 @@ function listing(summary: string, fixedKind?: RangeKind, isAlwaysReverse?: boole
 function removing(summary: string, kind: RangeKind): Definition {
   return {
     summary,
-    apply: (key, args) => removeAll(key, "zset", membersOf(inRange(key, args, kind))),
+    apply: (key, args) => removeAll(key, "zset", membersOf(selected(key, args, kind))),
     acl: { keyFlags: ["RW", "delete"] },
   };
 }
 
 function pop(key: KeyState, end: "min" | "max", count: number): Reply[][] {
-  const found = ranked(key, end === "max").slice(0, count);
+  const found = new Ranking(key).slice(0, count, end === "max");
   removeAll(key, "zset", membersOf(found));
   return pairsOf(key, found);
 }
@@ -208,7 +212,7 @@ function add(key: KeyState, args: readonly Bytes[], options: AddOptions): Reply 
   key.charge(incr ? DIFFERENCE_US : additions.length * SCORE_US);
   let counted = 0;
   for (const { member, score: given } of additions) {
-    const stored = lookUp(key.entries("zset"), member)?.[1];
+    const stored = key.entries("zset").get(member)?.[1];
     const old = stored === undefined ? null : decodeScore(stored);
     if (old === null ? xx : nx) continue;
     const score = incr && old !== null ? old + given : given;
@@ -223,62 +227,41 @@ function add(key: KeyState, args: readonly Bytes[], options: AddOptions): Reply 
   return incr ? null : counted;
 }
 
-interface Scored {
-  readonly member: Bytes;
-  /** The member as Latin-1, which compares like its bytes. */
-  readonly name: string;
-  readonly score: number;
-}
-
 type RangeKind = "rank" | "byscore" | "bylex";
 
-/**
- * All members by score, and by their bytes if the scores are equal. They are stored in order of insertion
- * (design/conditional-writes.md#collections).
- */
-function ranked(key: KeyState, isReverse = false): Scored[] {
-  const entries = key.entries("zset");
-  key.charge(2 * entries.size * ENTRY_US);
-  const all: Scored[] = [];
-  for (const [name, entry] of entries)
-    all.push({ name, member: argument(entry, 0), score: decodeScore(argument(entry, 1)) });
-  const direction = isReverse ? -1 : 1;
-  return all.toSorted((a, b) => direction * (compare(a.score, b.score) || compare(a.name, b.name)));
+/** The members in the range that follows the key. Unless it is one of ranks, `start` and `end` narrow it. */
+function selected(
+  key: KeyState,
+  args: readonly Bytes[],
+  kind: RangeKind,
+  isReverse = false,
+  start = 0,
+  end = Infinity,
+): Scored[] {
+  if (kind !== "rank") return inRange(key, args, kind, isReverse).slice(start, end, isReverse);
+  const first = integerAt(args, 2);
+  const last = integerAt(args, 3);
+  return new Ranking(key).slice(first, last === -1 ? Infinity : last + 1, isReverse);
 }
 
 /** The members between the two bounds that follow the key. In reverse, the upper bound comes first. */
-function inRange(key: KeyState, args: readonly Bytes[], kind: RangeKind, isReverse = false): Scored[] {
-  if (kind === "rank") {
-    const first = integerAt(args, 2);
-    const last = integerAt(args, 3);
-    return between(ranked(key, isReverse), first, last);
-  }
-  const boundAt = (index: number, inward: number): ((each: Scored) => boolean) => {
+function inRange(key: KeyState, args: readonly Bytes[], kind: "byscore" | "bylex", isReverse = false): Ranking {
+  const boundAt = (index: number, outermost: "-" | "+"): Bound => {
     const text = latin1(argument(args, index));
-    const order = kind === "byscore" ? scoreOrder(text) : memberOrder(text);
-    const least = text.startsWith("(") ? 1 : 0;
-    return (each) => inward * order(each) >= least;
+    if (kind === "bylex" && (text === "-" || text === "+")) return { value: null, isIncluded: text === outermost };
+    return { value: kind === "byscore" ? scoreIn(text) : memberIn(text), isIncluded: !text.startsWith("(") };
   };
-  const from = boundAt(2, isReverse ? -1 : 1);
-  const to = boundAt(3, isReverse ? 1 : -1);
-  return ranked(key, isReverse).filter((each) => from(each) && to(each));
+  const lower = boundAt(isReverse ? 3 : 2, "-");
+  const upper = boundAt(isReverse ? 2 : 3, "+");
+  return new Ranking(key).limit(lower, 1).limit(upper, -1);
 }
 
-/** Returns whether a member is below a bound (-1), at it (0), or above it (1). */
-type Order = (each: Scored) => number;
-
-function scoreOrder(text: string): Order {
+function scoreIn(bound: string): number {
   // Redis is more lenient here than in ZADD: it skips leading spaces, and treats an empty string as 0.
-  const bound = text === "" || text === "(" ? 0 : parseDouble(text.replace(/^\(?[ \t-\r]*/, ""));
-  return Number.isNaN(bound) ? fail("ERR min or max is not a float") : ({ score }) => compare(score, bound);
+  const score = bound === "" || bound === "(" ? 0 : parseDouble(bound.replace(/^\(?[ \t-\r]*/, ""));
+  return Number.isNaN(score) ? fail("ERR min or max is not a float") : score;
 }
 
-function memberOrder(text: string): Order {
-  if (text === "-" || text === "+") return () => (text === "-" ? 1 : -1);
-  const bound = /^[([]/.test(text) ? text.slice(1) : fail("ERR min or max not valid string range item");
-  return ({ name }) => compare(name, bound);
-}
-
-function compare<Value extends number | string>(a: Value, b: Value): number {
-  return a < b ? -1 : a > b ? 1 : 0;
+function memberIn(bound: string): string {
+  return /^[([]/.test(bound) ? bound.slice(1) : fail("ERR min or max not valid string range item");
 }
