@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { DeferredWork } from "../../fixtures/storage/deferred-work.fixture.ts";
@@ -32,7 +32,10 @@ test("a key's latest value is served from memory until the engine has applied it
         for (const [key, { round }] of changes) if (commitGroups.includes(round)) changes.delete(key);
       };
       const host = { hasFailed: false, onApplied, onEngineFailed: () => expect.unreachable() };
-      const feed = new EngineFeed(new MemoryEngine(work.defer), host, 1, 100);
+      const feed = new EngineFeed(new MemoryEngine(work.defer), host, 1, {
+        engineBatchBytes: 100,
+        engineLagBytesMax: 100,
+      });
       for (const [i, step] of steps.entries()) {
         const round = Object.assign(new CommitGroup(), { sequence: i + 1 });
         if (step === "apply") for (let calls = 0; calls < 3; calls++) work.step();
@@ -49,4 +52,42 @@ test("a key's latest value is served from memory until the engine has applied it
       }
     }),
   );
+});
+
+/** Feeds each list of writes as a commit group, and returns the batches that the engine has got by then. */
+function batchesOf(groups: readonly (readonly (readonly [Bytes, Bytes | null])[])[], isFlushed: boolean) {
+  const engine = new MemoryEngine(new DeferredWork().defer);
+  const write = vi.spyOn(engine, "write");
+  const host = { hasFailed: false, onApplied: () => undefined, onEngineFailed: () => expect.unreachable() };
+  const feed = new EngineFeed(engine, host, 1, { engineBatchBytes: 100_000, engineLagBytesMax: 16e6 });
+  for (const [i, writes] of groups.entries()) {
+    const group = Object.assign(new CommitGroup(), { sequence: i + 1 });
+    for (const [key, value] of writes) group.add(key, value, "os", NOOP_HANDLER, 0);
+    feed.add(group);
+  }
+  if (isFlushed) feed.send();
+  // The last row of a batch is the applied mark.
+  return write.mock.calls.map(([keys, values]) =>
+    keys.slice(0, -1).map((key, i) => [key, values[i]] as const),
+  );
+}
+
+test("a batch leaves each key with its last value, even if keys share a hash bucket", () => {
+  const anyGroup = fc.array(fc.tuple(anyKey, anyValue), { minLength: 1, maxLength: 3 });
+  fc.assert(
+    fc.property(fc.array(anyGroup), (groups) => {
+      expect(new Map(batchesOf(groups, true).flat())).toEqual(new Map(groups.flat()));
+    }),
+  );
+});
+
+test("the engine does not get a large value that the next commit group replaces", () => {
+  const [accepted, record] = [Uint8Array.of(1), Uint8Array.of(2)];
+  const [large, small] = [new Uint8Array(1e6), Uint8Array.of(0)];
+  const commit = [
+    [record, large],
+    [accepted, small],
+  ] as const;
+  const batches = batchesOf([[[accepted, large]], commit], false);
+  expect(batches.map((rows) => rows.map(([, value]) => value?.length))).toEqual([[1, 1e6]]);
 });

@@ -3,6 +3,9 @@
  * another thread and a write to the engine's own log, however few rows it has. Commit groups stay in memory
  * until a batch is full or a range read or flush needs them. Point reads find them here. No other work waits
  * for the engine to get them, so there is no timer.
+ *
+ * The engine gets only the last write of each key in a batch. That usually spares it the accepted value of a
+ * conditional write, which the commit removes a moment later.
  */
 import { assert } from "../../base/assert.ts";
 import { keyHash } from "../../base/byte-map.ts";
@@ -11,6 +14,7 @@ import type { MemberId } from "../../model/member.ts";
 import type { Engine, EngineError, EngineHandler } from "../../ports/engine.ts";
 import { appliedKey, encodeMark } from "./engine-marks.ts";
 import type { CommitGroup } from "./commit-group.ts";
+import type { JournalLimits } from "./journal.ts";
 
 export interface FeedHost {
   readonly hasFailed: boolean;
@@ -22,6 +26,15 @@ export interface FeedHost {
 const BUCKETS = 8_192;
 /** A batch is sent at this many commit groups, which bounds the objects that the journal keeps for reuse. */
 const BATCH_GROUPS_MAX = 128;
+/**
+ * A row counts as at most this size toward `engineBatchBytes`, which bounds the event loop's work for a
+ * batch. That work does not grow with a value, so large ones may wait until they fill `LAG_SHARE` of the lag
+ * limit.
+ */
+const ROW_BYTES_MAX = 4_096;
+const LAG_SHARE = 1 / 8;
+
+type FeedLimits = Pick<JournalLimits, "engineBatchBytes" | "engineLagBytesMax">;
 
 interface Batch {
   readonly groups: readonly CommitGroup[];
@@ -33,7 +46,7 @@ export class EngineFeed implements EngineHandler {
   readonly #engine: Engine;
   readonly #host: FeedHost;
   readonly #member: MemberId;
-  readonly #batchBytes: number;
+  readonly #limits: FeedLimits;
   /** For each hash bucket, the sequence of the last commit group that wrote one of its keys. */
   readonly #lastWrites = new Float64Array(BUCKETS);
   /** The unapplied commit groups by their sequence, and the unapplied range removals in order. */
@@ -41,15 +54,17 @@ export class EngineFeed implements EngineHandler {
   readonly #removals: { readonly sequence: number; readonly from: Bytes; readonly to: Bytes }[] = [];
   #held: CommitGroup[] = [];
   #heldBytes = 0;
+  /** The part of `#heldBytes` that lies beyond `ROW_BYTES_MAX` of its value. */
+  #uncountedBytes = 0;
   /** Batches in flight, by the tag of their engine calls. */
   readonly #sent = new Map<number, Batch>();
   #nextTag = 0;
 
-  constructor(engine: Engine, host: FeedHost, member: MemberId, batchBytes: number) {
+  constructor(engine: Engine, host: FeedHost, member: MemberId, limits: FeedLimits) {
     this.#engine = engine;
     this.#host = host;
     this.#member = member;
-    this.#batchBytes = batchBytes;
+    this.#limits = limits;
   }
 
   /** Number of commit groups sent to the engine but not applied yet. */
@@ -99,7 +114,15 @@ export class EngineFeed implements EngineHandler {
     this.#written.set(group.sequence, group);
     this.#held.push(group);
     this.#heldBytes += group.bytes;
-    if (this.#heldBytes >= this.#batchBytes || this.#held.length >= BATCH_GROUPS_MAX) this.send();
+    for (const value of group.values)
+      this.#uncountedBytes += Math.max(0, (value?.length ?? 0) - ROW_BYTES_MAX);
+    const { engineBatchBytes, engineLagBytesMax } = this.#limits;
+    if (
+      this.#heldBytes - this.#uncountedBytes >= engineBatchBytes ||
+      this.#heldBytes >= Math.max(engineBatchBytes, LAG_SHARE * engineLagBytesMax) ||
+      this.#held.length >= BATCH_GROUPS_MAX
+    )
+      this.send();
   }
 
   /** Sends the queued commit groups as one batch, unless all of them are later than `through`. */
@@ -108,12 +131,8 @@ export class EngineFeed implements EngineHandler {
     if (groups[0] === undefined || groups[0].sequence > through) return;
     this.#held = [];
     this.#heldBytes = 0;
-    const keys: Bytes[] = [];
-    const values: (Bytes | null)[] = [];
-    for (const group of groups) {
-      for (const key of group.keys) keys.push(key);
-      for (const value of group.values) values.push(value);
-    }
+    this.#uncountedBytes = 0;
+    const { keys, values } = lastWritesOf(groups);
     keys.push(appliedKey());
     values.push(encodeMark(this.#member, groups.at(-1)?.sequence ?? 0));
     this.#engine.write(keys, values, this, this.#tagFor({ groups, calls: 1 }));
@@ -156,4 +175,21 @@ export class EngineFeed implements EngineHandler {
     this.#sent.set(this.#nextTag, batch);
     return this.#nextTag++;
   }
+}
+
+/** The rows of `groups`, in which a write replaces the previous one of its hash bucket if it has that key. */
+function lastWritesOf(groups: readonly CommitGroup[]): { keys: Bytes[]; values: (Bytes | null)[] } {
+  const keys: Bytes[] = [];
+  const values: (Bytes | null)[] = [];
+  const latestRows = new Map<number, number>();
+  for (const group of groups)
+    for (let i = 0; i < group.count; i++) {
+      const key = group.keys[i] ?? EMPTY_BYTES;
+      const bucket = group.buckets[i] ?? 0;
+      let row = latestRows.get(bucket);
+      if (row === undefined || !bytesEqual(keys[row] ?? EMPTY_BYTES, key))
+        latestRows.set(bucket, (row = keys.push(key) - 1));
+      values[row] = group.values[i] ?? null;
+    }
+  return { keys, values };
 }

@@ -90,7 +90,7 @@ export class JournaledStorage implements Storage, FeedHost, JournalListener, Flu
       engineBatchBytes <= engineLagBytesMax,
       "the engine batch size must not exceed the engine lag limit",
     );
-    this.#feed = new EngineFeed(deps.engine, this, deps.owner.member, engineBatchBytes);
+    this.#feed = new EngineFeed(deps.engine, this, deps.owner.member, deps.limits);
     this.#engine = deps.engine;
     this.#files = deps.files;
     this.#identity = deps.owner;
