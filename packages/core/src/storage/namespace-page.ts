@@ -62,7 +62,9 @@ export function readNamespacePage(
   let seeksLeft = Math.max(SEEKS_MIN, rowsLeft / ROWS_OF_SEEK);
   const rangeAt = (from: Bytes): KeySpace | null => {
     if (compareBytes(from, request.to) >= 0) return null;
-    return namespace === null ? { from, to: request.to } : nextRange(slots, namespace, from, request.to);
+    return namespace === null
+      ? { from, to: request.to }
+      : nextRange(slots, namespace, { from, to: request.to }, request.rowsMax);
   };
   const read = ({ from, to }: KeySpace): void => {
     const onRows: StorageHandler["onRows"] = (_tag, error, keys, values, more) => {
@@ -88,8 +90,16 @@ export function readNamespacePage(
   storage.get(request.from, { onRows, onStored: () => undefined }, 0);
 }
 
-/** The next range that may have records of the namespace, up to a gap that is worth a seek; null if none. */
-function nextRange(slots: SlotContents, namespace: NamespaceId, from: Bytes, to: Bytes): KeySpace | null {
+/**
+ * The next range that may have records of the namespace; null if there is none. It ends at a gap that is
+ * worth a seek, or when it has more such slots than a page has rows.
+ */
+function nextRange(
+  slots: SlotContents,
+  namespace: NamespaceId,
+  { from, to }: KeySpace,
+  rowsMax: number,
+): KeySpace | null {
   const lastSlot = Math.min(slotOfRecordKey(to), SLOTS - 1);
   let first = slotOfRecordKey(from) + (namespaceOfRecordKey(from) > namespace ? 1 : 0);
   while (first <= lastSlot && !slots.mayHoldIn(first, namespace)) first++;
@@ -98,11 +108,13 @@ function nextRange(slots: SlotContents, namespace: NamespaceId, from: Bytes, to:
   if (compareBytes(start, to) >= 0) return null;
   let last = first;
   let others = slots.othersIn(last, namespace);
-  for (let slot = first + 1; slot <= lastSlot && slot - last <= SLOTS_OF_SEEK; slot++) {
+  let held = 1;
+  for (let slot = first + 1; slot <= lastSlot && slot - last <= SLOTS_OF_SEEK && held <= rowsMax; slot++) {
     others += slots.othersIn(slot, namespace);
     if (others > ROWS_OF_SEEK) break;
     if (!slots.mayHoldIn(slot, namespace)) continue;
     last = slot;
+    held++;
     others = slots.othersIn(last, namespace);
   }
   const end = namespaceEnd(last, namespace);

@@ -10,7 +10,7 @@ import { packPage } from "@kvorum/core/bulk";
 import type RocksDB from "rocksdb-native";
 import { linkDatabase } from "./engine-files.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
-import { readPage } from "./rocks-page.ts";
+import { PageReader } from "./rocks-page.ts";
 
 export const CHECKPOINT_DIR = "engine-checkpoint";
 /** Opening fails if a compaction has removed a file before it was linked. */
@@ -27,8 +27,7 @@ export class Checkpoint {
   #db: RocksDB | null = null;
   /** Serializes `take` and `release`. */
   #changing: Promise<unknown> = Promise.resolve();
-  /** The average row size of the last page. With it, the next page usually takes a single iterator. */
-  #rowBytes = Infinity;
+  readonly #pages = new PageReader();
 
   constructor(dir: string) {
     this.#dir = dir;
@@ -42,19 +41,11 @@ export class Checkpoint {
     return this.#afterClosing(() => removeCheckpoint(this.#dir));
   }
 
-  read({ from, to, rowsMax, bytesMax, namespaces }: CheckpointRead): Promise<PackedPage> {
-    const rows = Math.max(1, Math.min(rowsMax, Math.floor(bytesMax / this.#rowBytes)));
+  read({ namespaces, ...request }: CheckpointRead): Promise<PackedPage> {
     return new Promise((resolve, reject) => {
       if (this.#db === null) return reject(new Error("no checkpoint is open"));
-      readPage(
-        this.#db,
-        { from, to, rowsMax: rows, firstRows: rows + 1, bytesMax },
-        (error, keys, values, more) => {
-          if (error !== null) return reject(error);
-          const bytes = [...keys, ...values].reduce((sum, { length }) => sum + length, 0);
-          if (keys.length > 0) this.#rowBytes = bytes / keys.length;
-          resolve(packPage(keys, values, more, namespaces));
-        },
+      this.#pages.read(this.#db, request, (error, keys, values, more) =>
+        error === null ? resolve(packPage(keys, values, more, namespaces)) : reject(error),
       );
     });
   }

@@ -32,7 +32,7 @@ import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { noteLoss } from "./copy-marker.ts";
 import { errorOf, isCorruption } from "./rocks-engine.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
-import { readPage } from "./rocks-page.ts";
+import { PageReader } from "./rocks-page.ts";
 
 const CORRUPTION_FILE = "engine-corrupt";
 const ROWS_MAX = 4_096;
@@ -268,7 +268,7 @@ function prefixOf(number: number): Bytes {
 /** Reads the first rows of a range. `end` is where the next page begins. */
 function pageOf(db: RocksDB, range: KeyRange, rowsMax: number): Promise<{ rows: RocksDB.Row[]; end: Bytes }> {
   return new Promise((resolve, reject) => {
-    readPage(db, { ...range, rowsMax, bytesMax: BYTES_MAX }, (error, keys, values, more) => {
+    new PageReader().read(db, { ...range, rowsMax, bytesMax: BYTES_MAX }, (error, keys, values, more) => {
       const last = keys.at(-1);
       const rows = keys.map((key, i) => ({ key, value: values[i] ?? new Uint8Array() }));
       if (error !== null) reject(error);

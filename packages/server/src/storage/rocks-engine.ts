@@ -19,7 +19,7 @@ import { type TableFile, tableFilesOf } from "./engine-files.ts";
 import { type EngineRefusal, openRefusal } from "./engine-refusal.ts";
 import { engineFilesMax } from "./open-files.ts";
 import { ReadScheduler } from "./read-scheduler.ts";
-import { plainBytes, readPage } from "./rocks-page.ts";
+import { PageReader, plainBytes } from "./rocks-page.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";
 import { compactionSpaceNeeded } from "./compaction-space.ts";
 import { SMALL_ENGINE_BYTES } from "./compaction-turns.ts";
@@ -108,6 +108,7 @@ export class RocksEngine implements Engine {
   readonly #deletions: DeletionCompaction;
   readonly #readers: RocksDB.ReadBatch[] = [];
   readonly #scheduler = new ReadScheduler();
+  readonly #pages = new PageReader();
   #queue: (QueuedWrite | QueuedFlush)[] = [];
   #isWriting = false;
   #isClosed = false;
@@ -182,7 +183,7 @@ export class RocksEngine implements Engine {
     tag: number,
   ): void {
     this.#scheduler.beginRange(() =>
-      readPage(this.#db, { from, to, rowsMax, bytesMax }, (error, keys, values, more) => {
+      this.#pages.read(this.#db, { from, to, rowsMax, bytesMax }, (error, keys, values, more) => {
         this.#scheduler.endRange();
         handler.onRows(tag, error === null ? null : this.#failure(error), keys, values, more);
         this.#onAnswered();

@@ -40,7 +40,7 @@ test.each<[string, Partial<typeof USUAL>, string]>([
   ["ends after eight reads", {}, "8 rows, next 900"],
   ["ends at the reply size limit", { keyBytes: 10_000 }, "5 rows, next 600"],
   ["ends when enough bytes were read", { scanPageBytesMax: 1 }, "1 rows, next 200"],
-  ["ends where the engine stops", { engineRowsMax: 2, knowsSlots: false }, "2 rows, next 200"],
+  ["ends where the engine stops", { rows: 999, engineRowsMax: 2, knowsSlots: false }, "2 rows, next 200"],
   ["of zero rows reports where live keys begin", { rows: 0 }, "0 rows, next 100"],
   ["of zero rows ignores keys beyond its range", { rows: 0, to: slotStart(100) }, "0 rows, next none"],
   ["of zero rows ends after the last key", { rows: 0, from: bucketStart(1_001, 0, 0) }, "0 rows, next none"],

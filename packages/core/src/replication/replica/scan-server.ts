@@ -85,9 +85,10 @@ export class ScanServer {
   #writePage(out: ByteWriter, { rows, next }: NamespacePage): Bytes {
     for (const { key, value: stored } of rows) {
       if (out.length >= REPLY_BYTES_MAX) return copyBytes(key);
-      // The key's entry in memory takes precedence, because the engine's row may not be committed yet.
-      const entry = this.#store.peek(key);
-      if (entry === null || !entry.loaded) putScanRow(out, key, isRecord(stored) ? metadataOf(stored) : null);
+      // An entry in memory takes precedence if the row may not be committed yet, or is corrupt.
+      const isValid = isRecord(stored);
+      const entry = isValid ? this.#store.inUse(key) : this.#store.peek(key);
+      if (entry === null || !entry.loaded) putScanRow(out, key, isValid ? metadataOf(stored) : null);
       else if (entry.corrupt) putScanRow(out, key, null);
       else if (entry.committed !== null) putScanRow(out, key, metadataOf(entry.committed));
     }
