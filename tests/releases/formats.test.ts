@@ -6,7 +6,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, realpathSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { inflateRawSync } from "node:zlib";
+import { brotliDecompressSync, inflateRawSync } from "node:zlib";
 import { exportFormat, journalOrigin, replicationLag } from "@kvorum/core";
 import { expect, test } from "vitest";
 import { blobsAt } from "../../packages/cli/src/archive/blobs.ts";
@@ -46,10 +46,12 @@ async function archiveSample(): Promise<string[]> {
   const object = readFileSync(join(blobs.url, "folder", name));
   const fields = [name, object.toString("latin1", 0, 8)];
   let at = 8;
-  for (const isCompressed of [false, false, true, true]) {
+  const unpackBody = (field: Buffer): string =>
+    `${field[0]} ${String(brotliDecompressSync(field.subarray(1)))}`;
+  for (const unpack of [String, String, inflateRawSync, unpackBody]) {
     const end = at + 4 + object.readUInt32BE(at);
     const field = object.subarray(at + 4, end);
-    fields.push(String(isCompressed ? inflateRawSync(field) : field).replace(archive.manifest.id, "ID"));
+    fields.push(String(unpack(field)).replace(archive.manifest.id, "ID"));
     at = end;
   }
   return [...fields, `${object.length - at} more bytes`];

@@ -6,13 +6,13 @@ import type { Topology } from "./topology.ts";
 
 /** The oldest and the newest protocol version that this release supports. */
 export const PROTOCOL_MIN = 19;
-export const PROTOCOL_MAX = 22;
+export const PROTOCOL_MAX = 23;
 
 /**
  * The protocol version that a release needs in order to read what this one stores. Data directories and
  * archives are marked with it before anything is written to them, so that older releases refuse them.
  */
-export const PROTOCOL_STORED = 20;
+export const PROTOCOL_STORED = 23;
 
 /** The first version that rules out 1.0.0-rc.2, which shares version 19 with 1.0.0-rc.3. */
 export const PROTOCOL_AFTER_RC2 = 20;
