@@ -1,13 +1,10 @@
 /** Makes stored bytes safe for a terminal. */
+import { isUtf8 } from "node:buffer";
 import { ITEMS_PER_FIELD, type ValueType, decodeItems } from "@kvorum/core/terms";
 
 /** Decodes UTF-8. Null if the bytes are not valid UTF-8. */
 function utf8Of(bytes: Uint8Array): string | null {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return null;
-  }
+  return isUtf8(bytes) ? Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString() : null;
 }
 
 /** Formats bytes as one line, with control characters escaped, cut after `charsMax` characters. */

@@ -46,9 +46,13 @@ export async function exportKeys(
   let keys = 0;
   await terminal.drain(markerOf(options.format));
   await withProgress(terminal, async (show) => {
-    for (let from = bucketStart(first, 0, 0); from.length > 0;) {
-      const request = { from, lastSlot: last, namespace: id };
-      const page: ExportPage = await link.withRetries(() => link.export(request, name));
+    const read = (from: Uint8Array): Promise<ExportPage> =>
+      link.withRetries(() => link.export({ from, lastSlot: last, namespace: id }, name));
+    for (let reading: Promise<ExportPage> | null = read(bucketStart(first, 0, 0)); reading !== null;) {
+      const page: ExportPage = await reading;
+      // The members read the next page while this one is written. Its failure is thrown when it is awaited.
+      reading = page.next.length === 0 ? null : read(page.next);
+      reading?.catch(() => undefined);
       const rows = page.rows.filter(({ key }) => hasPrefix(key, prefix));
       for (const { key, value } of rows)
         if (!isDecodable(value)) omissions.addKey(UNDECODABLE, name, keyOfRecordKey(key));
@@ -68,9 +72,8 @@ export async function exportKeys(
       keys += states.length;
       for (const { key, values } of states)
         if (options.format !== "ndjson" && values.length > 1) omissions.addKey(LOST_SIBLINGS, name, key);
-      from = page.next;
       show(
-        ((from.length === 0 ? SLOTS : slotOfRecordKey(from)) - first) / (last + 1 - first),
+        ((reading === null ? SLOTS : slotOfRecordKey(page.next)) - first) / (last + 1 - first),
         `${keys} keys`,
       );
     }

@@ -88,3 +88,28 @@ export class ByteWriter {
     return at;
   }
 }
+
+/** Measures how many bytes a `ByteWriter` would get. */
+export class ByteCounter implements ByteOutput {
+  length = 0;
+
+  u8(): void {
+    this.length += 1;
+  }
+
+  u16(): void {
+    this.length += 2;
+  }
+
+  u32(): void {
+    this.length += 4;
+  }
+
+  u64(): void {
+    this.length += 8;
+  }
+
+  bytes(bytes: Bytes): void {
+    this.length += bytes.length;
+  }
+}
