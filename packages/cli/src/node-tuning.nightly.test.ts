@@ -42,7 +42,7 @@ if ("execve" in process)
     const tuned = await started();
     expect(tuned.words).toContain("--max-semi-space-size=32");
     expect(tuned.env).toContain("MALLOC_ARENA_MAX=2");
-    expect(tuned.env).toContain("MALLOC_MMAP_THRESHOLD_=262144");
+    expect(tuned.env).toContainEqual(expect.stringMatching(/^MALLOC_MMAP_THRESHOLD_=\d+$/));
     const ownHeap = await started("NODE_OPTIONS=--max_semi_space_size=8");
     expect(ownHeap.words).not.toContain("semi");
     expect(ownHeap.env).toContain("MALLOC_ARENA_MAX=2");

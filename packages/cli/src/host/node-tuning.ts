@@ -2,6 +2,7 @@
  * Settings for a member's process that take effect only if they are made before Node starts. Values that the
  * user has set are kept. The size of the thread pool is set by `bin/kvorum.js`.
  */
+import { totalmem } from "node:os";
 import { setFlagsFromString } from "node:v8";
 
 /** A large young generation keeps garbage collections short while large values are in flight. */
@@ -20,11 +21,18 @@ const LATE_MEMORY_REDUCER = `--gc-memory-reducer-start-delay-ms=${2 ** 31 - 1}`;
  * that takes the cores from the event loops of all members on the host (design/moves.md#latency).
  */
 const ONE_COMPILER_THREAD = "--v8-pool-size=1";
+const MIB = 1024 * 1024;
 /**
- * glibc keeps freed memory in each arena, and two arenas are enough for what a member does in native code. It
- * also keeps freed large buffers, unless the size from which it maps them separately is fixed.
+ * glibc keeps freed memory in each arena, and two arenas are enough for what a member does in native code.
+ * Buffers above the mapping threshold go back to the kernel at once, which a member in a small memory limit
+ * needs. Otherwise they are reused, because page faults would be a third of a large write's cost.
  */
-const MALLOC = { MALLOC_ARENA_MAX: "2", MALLOC_MMAP_THRESHOLD_: "262144" };
+const MALLOC = {
+  MALLOC_ARENA_MAX: "2",
+  ...(Math.min(totalmem(), process.constrainedMemory() || Infinity) < 2_048 * MIB
+    ? { MALLOC_MMAP_THRESHOLD_: String(MIB / 4) }
+    : { MALLOC_MMAP_THRESHOLD_: String(4 * MIB), MALLOC_TRIM_THRESHOLD_: String(32 * MIB) }),
+};
 
 export interface Tuning {
   /** Node's options. They include the size of the young generation, unless `NODE_OPTIONS` has it. */
