@@ -53,7 +53,15 @@ const elapsedUs = (cost: UnitCost): number => cost.elapsedUs;
 const writtenKb = ({ writtenBytes }: UnitCost): number => writtenBytes / 1_000;
 
 function costTable(costs: readonly WorkloadCosts[]): string {
-  const heads = ["workload", "CPU µs", "÷ baseline", "Redis, CPU µs", "elapsed µs", "÷ baseline", "written kB"];
+  const heads = [
+    "workload",
+    "CPU µs",
+    "÷ baseline",
+    "Redis, CPU µs",
+    "elapsed µs",
+    "÷ baseline",
+    "written kB",
+  ];
   const rows = costs.map(({ name, rounds: { kvorum = [], baseline, redis } }) => {
     const middle = (rounds: readonly UnitCost[], of: (cost: UnitCost) => number): string =>
       rounded(median(rounds.map(of)));

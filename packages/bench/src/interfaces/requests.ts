@@ -9,8 +9,8 @@ type Request = (redis: Redis, index: number) => Promise<unknown>;
 type Preparation = (side: Side) => Promise<unknown>;
 
 const KEYS = 5_000;
-/** Requests for large values take turns among this many keys, so that no two of them wait for one key. */
-const LARGE_KEYS = 8;
+/** Requests for large values take turns among this many keys, so that none of them is a hot key. */
+const LARGE_KEYS = 40;
 const RATE_LIMITER =
   "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('pexpire', KEYS[1], 600000) end return n";
 
@@ -28,7 +28,13 @@ function hundredKeys(index: number): string[] {
   return listOf(100, (at) => keyAt(100 * index + at));
 }
 
-function requests(name: string, count: number, atOnce: number, send: Request, prepare?: Preparation): Workload {
+function requests(
+  name: string,
+  count: number,
+  atOnce: number,
+  send: Request,
+  prepare?: Preparation,
+): Workload {
   const run = ({ redis }: Side) => repeat(count, atOnce, (index) => send(redis, index));
   return { name, count, run, ...(prepare && { prepare }) };
 }
@@ -97,7 +103,7 @@ export const REQUESTS: readonly Workload[] = [
   requests("HSET, 100 B", 3_000, 32, (redis, index) => redis.hset(`small:${index}`, "field", text(100))),
   requests("EVAL, a rate limiter", 2_000, 32, (redis, index) => redis.eval(RATE_LIMITER, 1, `rate:${index}`)),
   ...strings("60 kB", 60_000, 200),
-  ...strings("1 MB", 1_000_000, 24),
+  ...strings("1 MB", 1_000_000, 40),
   ...collections(
     "hash",
     (key) => ["hset", key, ...listOf(1_000, (at) => [`field${at}`, text(45)]).flat()],

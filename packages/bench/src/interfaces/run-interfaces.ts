@@ -1,4 +1,4 @@
-/** Measures workloads on this checkout, on an earlier one, and on Redis. The three take turns in each round. */
+/** Measures workloads on this checkout, on an earlier one, and on Redis. They take turns in each round. */
 import { Redis } from "ioredis";
 import { cpuUsOf, diskBytesOf } from "../processes/cpu-time.ts";
 import { progress } from "../processes/progress.ts";
@@ -80,7 +80,11 @@ async function measure(workload: Workload, side: Side): Promise<UnitCost> {
   };
 }
 
-async function startKvorum(resources: RunResources, name: string, checkout: string | undefined): Promise<Side> {
+async function startKvorum(
+  resources: RunResources,
+  name: string,
+  checkout: string | undefined,
+): Promise<Side> {
   const cluster = await KvorumCluster.start(resources, { name, checkout });
   return { name, pids: pidsOf(cluster), redis: clientOf(resources, cluster.port(0)), cluster, resources };
 }

@@ -228,7 +228,9 @@ export class KvorumCluster implements System {
     const server =
       flags.length > 0 && join.length === 0
         ? this.#resources.node(name, [...flags, entry, ...config], env)
-        : this.#resources.spawn(name, process.execPath, [...flags, this.#launcher, "start", ...config], { env });
+        : this.#resources.spawn(name, process.execPath, [...flags, this.#launcher, "start", ...config], {
+            env,
+          });
     this.processes[index] = server;
     onSpawned?.(index, server.pid);
     return server;
