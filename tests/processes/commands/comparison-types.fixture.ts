@@ -116,7 +116,7 @@ const hashes: readonly Step[] = [
     "hscan nothing x",
     "hscan k 18446744073709551616",
   ),
-  ...differs("a hash has a limit", ["hset", "k", "big", "v".repeat(70_000)]),
+  ...differs("a hash has a limit", ["hset", "k", "big", "v".repeat(270_000)]),
 ];
 
 const sets: readonly Step[] = [

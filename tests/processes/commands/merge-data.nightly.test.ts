@@ -11,7 +11,7 @@ import { field } from "../../fixtures/requests.fixture.ts";
 import { COMPLETE, RUN, quietInstant } from "../../fixtures/backups.fixture.ts";
 import { startCluster, errorOutputOf } from "../../fixtures/local-cluster.fixture.ts";
 
-const LONG = "x".repeat(40_000);
+const LONG = "x".repeat(160_000);
 
 async function start() {
   const namespaces = ["shop:merge", "copy:merge", "piped:merge"].flatMap((each) => ["--namespace", each]);

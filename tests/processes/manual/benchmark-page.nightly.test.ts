@@ -60,9 +60,10 @@ test(
 
     const load =
       (blocksOf(page, "YCSB")[0] ?? "").match(/^options=.*|\$YCSB_HOME.* load .*\$options/gm) ?? [];
-    const aborted = await runExample(site, ["redis-cli -p 7401 del _indices", ...load].join("\n"));
+    const script = ["redis-cli -p 7401 del _indices", ...load].join("\n");
+    const aborted = await runExample(site, `${script} -p recordcount=10000`);
     expect(aborted).toEqual({ code: 0, output: expect.stringContaining("TOOLARGE") as unknown });
     expect(aborted.output).not.toContain("[OVERALL]");
-    expect((await (await site.retryingClient(1)).zcard("_indices")) / 1_000).toBeCloseTo(1.6, 1);
+    expect((await (await site.retryingClient(1)).zcard("_indices")) / 1_000).toBeCloseTo(6.5, 0);
   },
 );

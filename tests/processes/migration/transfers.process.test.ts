@@ -44,16 +44,16 @@ if (IS_NIGHTLY)
         "scores",
         "-inf",
         "b",
-        ...Array.from({ length: 3_000 }, (_, at) => [0.1, `m${at}`]).flat(),
+        ...Array.from({ length: 12_000 }, (_, at) => [0.1, `m${at}`]).flat(),
       );
       await redis.rpush("elements", "b", "a", "b");
-      await redis.hset("long", "field", "x".repeat(70_000));
-      await redis.sadd("many", ...Array.from({ length: 20_000 }, (_, at) => at));
+      await redis.hset("long", "field", "x".repeat(270_000));
+      await redis.sadd("many", ...Array.from({ length: 40_000 }, (_, at) => at));
       const url = `redis://127.0.0.1:${ports[0]}`;
       const errorOutput = errorOutputOf(await site.begin(`import ${url}`).ended, 4);
       expect(errorOutput).toMatch("3 of 1207 keys cannot be imported");
       expect(errorOutput).toMatch("1 of type stream, such as a-stream");
-      expect(errorOutput).toMatch("2 with a collection larger than 65536 bytes (maxCollectionBytes)");
+      expect(errorOutput).toMatch("2 with a collection larger than 262144 bytes (maxCollectionBytes)");
       expect(await site.contents(1)).toEqual({});
 
       const follow = `import ${url} --follow --skip-unsupported`;

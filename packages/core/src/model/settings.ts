@@ -31,7 +31,7 @@ export const LIMIT_SETTINGS = {
     description: "Maximum size of a value.",
   },
   maxCollectionBytes: {
-    default: 64 * KIB,
+    default: 256 * KIB,
     min: KIB,
     max: MIB,
     description:

@@ -6,7 +6,7 @@ import { statusOf } from "../admin/admin.ts";
 import { repliesTo } from "../fixtures/resp/conversation.fixture.ts";
 import { type TestFrontend, startFrontend } from "../fixtures/resp/resp-server.fixture.ts";
 
-const LONG = "x".repeat(52_500);
+const LONG = "x".repeat(210_000);
 
 function warning({ server }: TestFrontend, user = "default"): string {
   return largeCollectionTexts(statusOf(server, server.users.find(user)).largeCollections).join();

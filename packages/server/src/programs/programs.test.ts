@@ -126,13 +126,13 @@ test("a script cannot run commands denied to its user, and its writes before an 
 });
 
 test("a hash cannot grow beyond its limit, and one that is too large can shrink", () => {
-  const grow = ["hset", "k", "f", "v".repeat(70_000), "g", "1"];
+  const grow = ["hset", "k", "f", "v".repeat(270_000), "g", "1"];
   expect(run([grow], { before: null })).toMatchObject({
     after: "same",
     commandLine:
-      "TOOLARGE the hash would be 70019 bytes, the limit is 65536 (maxCollectionBytes); nothing was written; split it across several keys",
+      "TOOLARGE the hash would be 270019 bytes, the limit is 262144 (maxCollectionBytes); nothing was written; split it across several keys",
   });
-  const roomy = new RedisPrograms({ ...DEFAULT_LIMITS, maxCollectionBytes: 100_000 });
+  const roomy = new RedisPrograms({ ...DEFAULT_LIMITS, maxCollectionBytes: 300_000 });
   const { after } = roomy.apply(
     { protocol: 2, caller: null, commands: [grow.map((word) => Buffer.from(word))] },
     ONE.value,
@@ -140,7 +140,7 @@ test("a hash cannot grow beyond its limit, and one that is too large can shrink"
     0,
   );
   expect(run([["hdel", "k", "g"]], { before: after === "same" ? null : after }).commandLine).toBe(
-    ":1\r\nfull 106",
+    ":1\r\nfull 103",
   );
 });
 

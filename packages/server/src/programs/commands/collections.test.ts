@@ -20,18 +20,23 @@ function outcome(held: LiveValue, ...commandLine: string[]): string {
   return after === "same" ? "same" : "changed";
 }
 
-test("a sorted set holds 1,149 UUIDs with times in milliseconds", () => {
-  const held = filled("zset", 1_148, (at) => [at.padStart(36), "1800000000000"]);
+test("a sorted set holds 4,599 UUIDs with times in milliseconds", () => {
+  const held = filled("zset", 4_598, (at) => [at.padStart(36), "1800000000000"]);
   const [first = "", second = ""] = ["a", "b"].map((name) => `zadd k 1800000000001 ${name.repeat(36)}`);
   expect([outcome(held, first), outcome(held, first, second)]).toEqual(["changed", "TOOLARGE"]);
 });
 
 test("a full list accepts a push if the same transaction trims it", () => {
-  const held = filled("list", 8_192, () => ["four"]);
+  const held = filled("list", 32_768, () => ["four"]);
   expect([outcome(held, "lpush k a"), outcome(held, "lpush k a", "ltrim k 0 -2")]).toEqual([
     "TOOLARGE",
     "changed",
   ]);
+});
+
+test("a list holds its latest 1,000 entries of 200 bytes", () => {
+  const held = filled("list", 1_000, (at) => [at.padStart(200)]);
+  expect(outcome(held, `lpush k ${"a".repeat(200)}`, "ltrim k 0 999")).toBe("changed");
 });
 
 test("a sorted set that a join has made very large can be listed and shrunk, but not repeatedly in one transaction", () => {

@@ -20,13 +20,21 @@ const score = fc.oneof(
 
 /** A stored sorted set, and changes to it, in which null removes a member. */
 const history = fc.record({
-  stored: fc.uniqueArray(fc.tuple(name, score), { selector: ([member]) => member, size: "max", maxLength: 30 }),
+  stored: fc.uniqueArray(fc.tuple(name, score), {
+    selector: ([member]) => member,
+    size: "max",
+    maxLength: 30,
+  }),
   changes: fc.array(fc.tuple(name, fc.option(score, { freq: 2 })), { size: "max", maxLength: 30 }),
 });
 
 function replay({ stored, changes }: typeof history extends fc.Arbitrary<infer Value> ? Value : never) {
   const value = encodeItems(stored.flat().map(bytesOf));
-  const key = new KeyState(stored.length === 0 ? null : { type: "zset", value, expiryMs: 0 }, 0, DEFAULT_LIMITS);
+  const key = new KeyState(
+    stored.length === 0 ? null : { type: "zset", value, expiryMs: 0 },
+    0,
+    DEFAULT_LIMITS,
+  );
   const model = new Map(stored);
   for (const [member, text] of changes) {
     const had = model.has(member);
@@ -55,20 +63,28 @@ test("entries behave like a Map, and are stored in its order", () => {
 test("a ranking finds the same members as a full sort", () => {
   const rank = fc.integer({ min: -35, max: 35 });
   fc.assert(
-    fc.property(history, score, fc.boolean(), rank, rank, fc.boolean(), (steps, text, isIncluded, ...range) => {
-      const { key, model } = replay(steps);
-      const sorted = [...model]
-        .map(([member, stored]) => ({ member, exact: decodeScore(bytesOf(stored)) }))
-        .toSorted((a, b) => (a.exact === b.exact ? (a.member < b.member ? -1 : 1) : a.exact - b.exact));
-      const ranks = sorted.map(({ member, exact }) => new Ranking(key).rankOf(bytesOf(member), exact));
-      expect(ranks).toEqual([...sorted.keys()]);
-      const value = decodeScore(bytesOf(text));
-      const kept = sorted.filter(({ exact }) => exact > value || (isIncluded && exact === value));
-      const [start, end, isReverse] = range;
-      const found = new Ranking(key).limit({ value, isIncluded }, 1).slice(start, end, isReverse);
-      expect(found.map((each) => each.name)).toEqual(
-        (isReverse ? kept.toReversed() : kept).slice(start, end).map(({ member }) => member),
-      );
-    }),
+    fc.property(
+      history,
+      score,
+      fc.boolean(),
+      rank,
+      rank,
+      fc.boolean(),
+      (steps, text, isIncluded, ...range) => {
+        const { key, model } = replay(steps);
+        const sorted = [...model]
+          .map(([member, stored]) => ({ member, exact: decodeScore(bytesOf(stored)) }))
+          .toSorted((a, b) => (a.exact === b.exact ? (a.member < b.member ? -1 : 1) : a.exact - b.exact));
+        const ranks = sorted.map(({ member, exact }) => new Ranking(key).rankOf(bytesOf(member), exact));
+        expect(ranks).toEqual([...sorted.keys()]);
+        const value = decodeScore(bytesOf(text));
+        const kept = sorted.filter(({ exact }) => exact > value || (isIncluded && exact === value));
+        const [start, end, isReverse] = range;
+        const found = new Ranking(key).limit({ value, isIncluded }, 1).slice(start, end, isReverse);
+        expect(found.map((each) => each.name)).toEqual(
+          (isReverse ? kept.toReversed() : kept).slice(start, end).map(({ member }) => member),
+        );
+      },
+    ),
   );
 });

@@ -2,14 +2,7 @@
  * The entries of a hash, set, or sorted set, read in their stored form (`encodeItems`). Most commands touch
  * few entries of a large collection, so only those are decoded, and changes are kept apart until the end.
  */
-import {
-  type Bytes,
-  EMPTY_BYTES,
-  ITEM_EXTRA_BYTES,
-  decodeItems,
-  encodeItems,
-  joinBytes,
-} from "@kvorum/core";
+import { type Bytes, EMPTY_BYTES, ITEM_EXTRA_BYTES, decodeItems, encodeItems, joinBytes } from "@kvorum/core";
 import { latin1 } from "../../protocol/arguments.ts";
 
 /** `[field, value]` of a hash, `[member]` of a set, or `[member, score]` of a sorted set. */

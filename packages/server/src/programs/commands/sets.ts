@@ -3,15 +3,7 @@ import type { Bytes } from "@kvorum/core";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
 import type { Reply } from "../../protocol/reply.ts";
-import {
-  countAt,
-  keyCountOf,
-  namesOf,
-  removeAll,
-  sample,
-  scan,
-  signedCountAt,
-} from "./collections.ts";
+import { countAt, keyCountOf, namesOf, removeAll, sample, scan, signedCountAt } from "./collections.ts";
 import { type Definition, type KeyCommand, SYNTAX_ERROR, fail, keyCommands } from "./key-command.ts";
 import type { Entries } from "./entries.ts";
 import type { KeyState } from "./key-state.ts";

@@ -69,7 +69,9 @@ export const SORTED_SET_COMMANDS: readonly KeyCommand[] = keyCommands("sorted-se
     carriesValues: true,
     apply: (key, args) =>
       scan(key, "zset", args, () =>
-        new Ranking(key).slice(0, Infinity, false).map(({ member, score }) => [member, Buffer.from(double(key, score).double)]),
+        new Ranking(key)
+          .slice(0, Infinity, false)
+          .map(({ member, score }) => [member, Buffer.from(double(key, score).double)]),
       ),
   },
   "zadd -4 1.2.0 write denyoom fast": {
@@ -245,10 +247,16 @@ function selected(
 }
 
 /** The members between the two bounds that follow the key. In reverse, the upper bound comes first. */
-function inRange(key: KeyState, args: readonly Bytes[], kind: "byscore" | "bylex", isReverse = false): Ranking {
+function inRange(
+  key: KeyState,
+  args: readonly Bytes[],
+  kind: "byscore" | "bylex",
+  isReverse = false,
+): Ranking {
   const boundAt = (index: number, outermost: "-" | "+"): Bound => {
     const text = latin1(argument(args, index));
-    if (kind === "bylex" && (text === "-" || text === "+")) return { value: null, isIncluded: text === outermost };
+    if (kind === "bylex" && (text === "-" || text === "+"))
+      return { value: null, isIncluded: text === outermost };
     return { value: kind === "byscore" ? scoreIn(text) : memberIn(text), isIncluded: !text.startsWith("(") };
   };
   const lower = boundAt(isReverse ? 3 : 2, "-");
