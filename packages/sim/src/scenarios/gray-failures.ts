@@ -11,7 +11,7 @@
  * second at any member that wants clients, and the status must name the sick part until it has recovered
  * (design/topology.md#unsteady-links).
  */
-import { DEFAULT_LIMITS, type MemberId, Prng } from "@kvorum/core";
+import { DEFAULT_LIMITS, type MemberId, OUTCOMES, Prng } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
 import { pickFrom } from "../environment/draws.ts";
@@ -207,6 +207,23 @@ export function needsOneRegion(request: LoadRequest, regions: number): boolean {
   return regions === 2 ? needsOtherRegions(request) : request.command === "PUT to each region";
 }
 
+/**
+ * Whether a plain request follows a `SET NX` of its key that may have been written. A sick deciding region
+ * can still make a key global, which then needs that region. A region that is switched off cannot.
+ */
+function mayFindGlobalKey(
+  { kind, namespace, key, sentUs }: LoadRequest,
+  all: readonly LoadRequest[],
+): boolean {
+  const makesGlobal = ({ command, code, ...other }: LoadRequest): boolean =>
+    command === "SET NX" &&
+    other.namespace === namespace &&
+    other.key === key &&
+    other.sentUs <= sentUs &&
+    (code === null || code === "OK" || !OUTCOMES[code].definite);
+  return kind === "plain" && namespace <= 2 && all.some(makesGlobal);
+}
+
 class GrayRun {
   readonly sim: SimCluster;
   readonly load: MixedLoad;
@@ -390,10 +407,15 @@ export function runGrayFailure(
   run.sim.healAll();
   for (const member of run.sim.members) member.isAtReserve = false;
   const requests = run.finish();
+  const isComparable = (request: LoadRequest): boolean =>
+    setup.regions !== 2 || setup.part !== "region" || !mayFindGlobalKey(request, run.load.requests);
   const worse = POLICIES.flatMap((policy, index) =>
     REQUEST_KINDS.flatMap((kind) => {
       const [failed = [], allowed = []] = [requests, baseline].map((all) =>
-        all.filter((each) => each.namespace === index + 1 && each.kind === kind && each.failure !== ""),
+        all.filter(
+          (each) =>
+            each.namespace === index + 1 && each.kind === kind && each.failure !== "" && isComparable(each),
+        ),
       );
       const [example] = failed;
       if (example === undefined || failed.length <= allowed.length) return [];
