@@ -225,6 +225,24 @@ function plainKeysStayPlain(c: Regions): void {
   c.expect(US, "FLUSHDB ; KEYS *", []);
 }
 
+/** The delete makes the key plain, and then waits for its copies at members whose disks hang. */
+function writeBehindLargeQuorum(w: string, hung: readonly number[]): (c: Regions) => void {
+  return (c) => {
+    c.expect(US, "INCR hits", 1);
+    c.settle();
+    for (const member of hung) c.sim.member(member).disk.hang("syncs");
+    const replies = c.askConcurrently([
+      [US, `KV.DEFAULTS W ${w} ; DEL hits`],
+      [US, "SET hits plain", 700_000],
+      [US, "GET hits", 750_000],
+    ]);
+    c.check(`SET behind W ${w}`, replies.slice(1), ["OK", "plain"]);
+    for (const member of hung) c.sim.member(member).disk.hang(null);
+    c.sim.pass(10_000);
+    c.expectEverywhere("GET hits", "plain");
+  };
+}
+
 function refusedAsWhole(c: Regions): void {
   const keys = Array.from({ length: 150 }, (_, at) => `k${at}`);
   const mset = (value: string): string => `MSET ${keys.map((key) => `${key} ${value}`).join(" ")}`;
@@ -351,6 +369,12 @@ describe.each<VirtualClusterOptions>([
           run: on(lockBeyondCutLink),
           problem: /DEL lock/,
         },
+        ...Object.entries({ each_quorum: [ASIA, ASIA + 1, ASIA + 2], all: [US + 2] }).map(([w, hung]) => ({
+          bug: `a plain write waits for W ${w}`,
+          patches: [patch("coordinator/write/writes.ts", ", onStoredInRegion: release", "")],
+          run: on(writeBehindLargeQuorum(w, hung)),
+          problem: /SET behind W/,
+        })),
         {
           bug: "a serial read of a plain value needs no round",
           patches: BUGS.skipsRound,

@@ -23,6 +23,7 @@ import type { Refusal } from "../operation/request-checks.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import type { ConditionalRequest } from "../request/conditional.ts";
 import type { GetResult } from "../request/request.ts";
+import type { ConditionalEndHandler } from "./conditional-job.ts";
 import { outcomeAfter, storeDecided } from "./decided-record.ts";
 
 export interface RoutedRequest {
@@ -135,16 +136,22 @@ export class ConditionalRoute {
     return local !== null && sameRecord(record, local.record) && !local.isDivergent ? null : QUORUM;
   }
 
-  /** Stores the record of `outcome` at `w` replicas, and calls `ended` with the answer for the client. */
-  store(outcome: ConditionalOutcome, w: number, ended: (answer: ConditionalOutcome) => void): void {
+  /** Stores the record of `outcome` at `w` replicas, and then gives `handler` the answer. */
+  store(outcome: ConditionalOutcome, w: number, proposer: MemberId, handler: ConditionalEndHandler): void {
     const deps = this.#deps;
     const { request, storageKey, deadlineMs } = this.#asked;
     const { namespace, timeoutMs } = request;
     const decided = { namespace, storageKey, record: copyBytes(outcome.record), w, timeoutMs, deadlineMs };
+    const { onStoredInRegion } = handler;
+    if (this.#largeW !== null && onStoredInRegion !== undefined)
+      storeDecided(deps, { ...decided, w: QUORUM }, onStoredInRegion);
     // The write succeeds even if storing fails, unless its W requires these copies. The deciding region
     // delivers the record here later anyway.
     storeDecided(deps, decided, (stored) =>
-      ended(this.#largeW === null ? outcome : outcomeAfter(deps, outcome, stored)),
+      handler.onConditionalEnd(
+        this.#largeW === null ? outcome : outcomeAfter(deps, outcome, stored),
+        proposer,
+      ),
     );
   }
 }

@@ -84,8 +84,10 @@ export class ConditionalPut implements ConditionalEndHandler {
   /** Whether a false condition only means that the key has no value. */
   readonly #needsValue: boolean;
   readonly #handler: WriteHandler;
+  readonly onStoredInRegion: WriteHandler["onStoredInRegion"];
 
   constructor({ kind, context }: PutRequest, handler: WriteHandler) {
+    this.onStoredInRegion = handler.onStoredInRegion;
     this.#needsValue = kind === "expire" || context === null;
     this.#handler = handler;
   }

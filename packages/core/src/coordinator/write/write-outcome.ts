@@ -27,6 +27,8 @@ export interface WriteOutcome {
 
 export interface WriteHandler {
   onWriteEnd(end: WriteOutcome): void;
+  /** See `ConditionalEndHandler.onStoredInRegion`. */
+  readonly onStoredInRegion?: (() => void) | undefined;
 }
 
 /** The members that have acknowledged a write. */

@@ -4,7 +4,7 @@
  *
  * Writes of one key start in arrival order, because a client that pipelines two SETs expects the second to
  * win. A write that is forwarded, or that Paxos decides, gets its timestamp later and elsewhere, so writes
- * that are timestamped here wait until it has ended.
+ * that are timestamped here wait until it has ended, or Paxos has decided it and this region has stored it.
  */
 import { assert } from "../../base/assert.ts";
 import { ByteMap, type ByteKeyed, keyHash } from "../../base/byte-map.ts";
@@ -201,19 +201,29 @@ export class Writes {
     write.group?.end();
   }
 
-  /** Runs a write of a global key. It never falls back to a plain write, which could break a lock. */
-  #decideGlobal(write: Undecided, ended = (): void => undefined): void {
-    this.#askPaxos(write, null, (end) => {
+  /**
+   * Runs a write of a global key. It never falls back to a plain write, which could break a lock. `ordered`
+   * is called once, when later writes may follow it: they need not wait for the further copies of a large W.
+   */
+  #decideGlobal(write: Undecided, ordered = (): void => undefined): void {
+    let isOrdered = false;
+    const release = (): void => {
+      if (isOrdered) return;
+      isOrdered = true;
+      ordered();
+    };
+    const onWriteEnd = (end: WriteOutcome): void => {
       const isRefused = end.code === "QUORUM" && end.text !== "";
       endWrite(write, isRefused ? { ...end, text: `the key is global, and ${end.text}` } : end);
-      ended();
-    });
+      release();
+    };
+    this.#askPaxos(write, null, { onWriteEnd, onStoredInRegion: release });
   }
 
-  #askPaxos(write: Undecided, tombstone: Bytes | null, onWriteEnd: WriteHandler["onWriteEnd"]): void {
+  #askPaxos(write: Undecided, tombstone: Bytes | null, handler: WriteHandler): void {
     const timeoutMs = Math.max(1, write.deadlineMs - this.#deps.timers.nowMs());
     write.progress.enter("deciding");
-    this.#decide({ ...write.request, timeoutMs }, { onWriteEnd }, tombstone);
+    this.#decide({ ...write.request, timeoutMs }, handler, tombstone);
   }
 
   /** The members to forward a write to, the preferred first. Null if this member coordinates it. */
@@ -298,12 +308,13 @@ export class Writes {
     if (write.clock !== 0 && request.batch !== undefined) request.batch.hasWritten = true;
     // A plain key must stay deletable without Paxos, so a definite failure leads to a plain delete. Overload
     // does not, because many clients may then be racing for this very key.
-    this.#askPaxos(write, this.#tombstoneOfBatch(write), (end) => {
+    const onWriteEnd = (end: WriteOutcome): void => {
       const now = this.#checks.place(request.namespace, request.key);
       const isFinal = end.code === "OK" || end.code === "OVERLOADED" || !OUTCOMES[end.code].definite;
       if (isFinal || now === null) endWrite(write, end);
       else this.#coordinate(write, now, true, found);
-    });
+    };
+    this.#askPaxos(write, this.#tombstoneOfBatch(write), { onWriteEnd });
   }
 
   /**
