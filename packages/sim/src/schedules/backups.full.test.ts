@@ -476,8 +476,8 @@ testPlanted([
       ),
       patch(
         EXPORT,
-        "[...records.values()]",
-        '[...records.values()].filter((row) => versionsOf(row.value).some(({ kind }) => kind === "value"))',
+        "range.to, electorates)",
+        'range.to, electorates).filter((row) => versionsOf(row.value).some(({ kind }) => kind === "value"))',
       ),
     ],
     run: deletedValueLogged,
