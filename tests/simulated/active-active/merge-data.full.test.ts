@@ -13,7 +13,7 @@ import { VirtualCluster } from "../../fixtures/virtual-cluster.fixture.ts";
  */
 const [FIRST, B, C] = [1, 4, 7];
 const FAR = 4_000_000_000;
-const LONG = "x".repeat(40_000);
+const LONG = "x".repeat(160_000);
 const MANY = Array.from({ length: 70 }, (_, at) => `{many}${at}`);
 const EXISTING = ["count", "guarded", "large", "mixed", "restored", "timed", ...MANY].toSorted();
 

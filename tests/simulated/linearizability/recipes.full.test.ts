@@ -119,19 +119,19 @@ test("a script loaded at one member is available in both regions until SCRIPT FL
   expect([1, 2, 3].map((member) => ask(member, "SCRIPT", "EXISTS", digest))).toEqual([[0], [0], [0]]);
 });
 
-test("changes of a large hash are decided in batches that leave time for other work", () => {
+test("changes of a large list are decided in batches that leave time for other work", () => {
   const cluster = new VirtualCluster({ seed: 1, members: 1 });
   const line = cluster.connect(1);
-  const fields = Array.from({ length: 4_000 }, (_, index) => [`f${index}`, "v"]);
-  cluster.exchange(line, [["HSET", "large", ...fields.flat()]]);
+  const elements = Array.from({ length: 4_000 }, () => "v");
+  cluster.exchange(line, [["RPUSH", "large", ...elements]]);
   const syncs = (): number => cluster.sim.member(1).process?.api?.status().storage.syncs ?? NaN;
   const before = syncs();
   expect(
     cluster.exchange(
       line,
-      Array.from({ length: 60 }, () => ["HINCRBY", "large", "n", "1"]),
+      Array.from({ length: 60 }, () => ["RPUSH", "large", "v"]),
     ),
-  ).toEqual(counted(60));
+  ).toEqual(counted(4_060).slice(4_000));
   // Each takes an estimated 4 ms, so three make a batch, which takes two fsyncs.
   expect(syncs() - before).toBeGreaterThanOrEqual(40);
 });
