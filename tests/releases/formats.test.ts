@@ -35,6 +35,10 @@ const coreSource = listCode().filter(isCore).map(read).join("\n");
 const inCore = (pattern: RegExp): string[] =>
   [...new Set([...coreSource.matchAll(pattern)].map(([, name = ""]) => name))].toSorted();
 
+function unpackBody(field: Buffer): string {
+  return `${field[0]} ${String(brotliDecompressSync(field.subarray(1)))}`;
+}
+
 /**
  * An archive's manifest and the fields of one object. Compressed bytes would depend on the version of zlib.
  */
@@ -46,8 +50,6 @@ async function archiveSample(): Promise<string[]> {
   const object = readFileSync(join(blobs.url, "folder", name));
   const fields = [name, object.toString("latin1", 0, 8)];
   let at = 8;
-  const unpackBody = (field: Buffer): string =>
-    `${field[0]} ${String(brotliDecompressSync(field.subarray(1)))}`;
   for (const unpack of [String, String, inflateRawSync, unpackBody]) {
     const end = at + 4 + object.readUInt32BE(at);
     const field = object.subarray(at + 4, end);

@@ -13,11 +13,16 @@ import { VirtualCluster } from "../../fixtures/virtual-cluster.fixture.ts";
  */
 const [FIRST, B, C] = [1, 4, 7];
 const FAR = 4_000_000_000;
-const LONG = "x".repeat(160_000);
+const LONG = "x".repeat(40_000);
 const MANY = Array.from({ length: 70 }, (_, at) => `{many}${at}`);
 const EXISTING = ["count", "guarded", "large", "mixed", "restored", "timed", ...MANY].toSorted();
 
-const cluster = new VirtualCluster({ members: 9, regions: 3, policy: "merge" });
+const cluster = new VirtualCluster({
+  limits: { maxCollectionBytes: 65_536 },
+  members: 9,
+  regions: 3,
+  policy: "merge",
+});
 const { sim } = cluster;
 const ask = (text: string): Reply => cluster.ask(C, text);
 const read = (key: string, member = C) =>

@@ -52,6 +52,10 @@ const totalUs = ({ serverUs, commandUs }: UnitCost): number => serverUs + comman
 const elapsedUs = (cost: UnitCost): number => cost.elapsedUs;
 const writtenKb = ({ writtenBytes }: UnitCost): number => writtenBytes / 1_000;
 
+function middle(rounds: readonly UnitCost[], of: (cost: UnitCost) => number): string {
+  return rounded(median(rounds.map(of)));
+}
+
 function costTable(costs: readonly WorkloadCosts[]): string {
   const heads = [
     "workload",
@@ -63,8 +67,6 @@ function costTable(costs: readonly WorkloadCosts[]): string {
     "written kB",
   ];
   const rows = costs.map(({ name, rounds: { kvorum = [], baseline, redis } }) => {
-    const middle = (rounds: readonly UnitCost[], of: (cost: UnitCost) => number): string =>
-      rounded(median(rounds.map(of)));
     const ratio = (of: (cost: UnitCost) => number): string =>
       baseline === undefined ? "" : estimateText(pairedRatio(kvorum.map(of), baseline.map(of)));
     const command = kvorum.some(({ commandUs }) => commandUs > 0)

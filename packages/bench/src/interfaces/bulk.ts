@@ -19,6 +19,10 @@ function once<Result>(make: (side: Side) => Promise<Result>): (side: Side) => Pr
   };
 }
 
+function setCommand(index: number): unknown[] {
+  return ["set", keyName(index), distinctValue(index, VALUE_BYTES)];
+}
+
 async function scan({ redis }: Side, keys: number, ...options: string[]): Promise<void> {
   let [cursor, found] = ["0", 0];
   do {
@@ -58,12 +62,11 @@ async function exportAll(side: Side): Promise<string> {
 
 /** The workloads that add or delete keys come last, so that the others find exactly `keys` keys. */
 export function bulkWorkloads(keys: number): Workload[] {
-  const set = (index: number) => ["set", keyName(index), distinctValue(index, VALUE_BYTES)];
   const write = ({ redis }: Side) =>
     repeat(keys / 100, 4, (page) =>
       pipeline(
         redis,
-        listOf(100, (at) => set(100 * page + at)),
+        listOf(100, (at) => setCommand(100 * page + at)),
       ),
     );
   const fill = once(write);
@@ -72,7 +75,9 @@ export function bulkWorkloads(keys: number): Workload[] {
   const exported = once((side) => fill(side).then(() => exportAll(side)));
   const archived = once(async (side) => {
     await fill(side);
-    return backUp(side, newName()).finally(() => unregisterBackups(side));
+    const archive = await backUp(side, newName());
+    await unregisterBackups(side);
+    return archive;
   });
   const command = { count: keys, isKvorumOnly: true, runsCommand: true } as const;
   let target = "";

@@ -77,7 +77,7 @@ function collections(
 function http(method: "PUT" | "GET"): Workload {
   const send = async (side: Side, index: number): Promise<void> => {
     const url = `http://127.0.0.1:${clusterOf(side).httpPorts[0]}/v1/kv/default/${keyAt(index)}`;
-    const response = await fetch(url, { method, body: method === "PUT" ? SMALL : null });
+    const response = await fetch(url, method === "PUT" ? { method, body: SMALL } : {});
     const body = await response.text();
     if (!response.ok) throw new BenchFailure("LOAD", `${method} over HTTP: ${response.status} ${body}`);
   };
@@ -89,7 +89,8 @@ function client(method: "put" | "get"): Workload {
   const run = async (side: Side): Promise<void> => {
     const store = await connect({ seeds: [`127.0.0.1:${clusterOf(side).port(0)}`] });
     const send = (key: string) => (method === "put" ? store.put(key, SMALL) : store.get(key));
-    await repeat(KEYS, 32, (index) => send(keyAt(index))).finally(() => store.close());
+    side.resources.defer(() => store.close());
+    await repeat(KEYS, 32, (index) => send(keyAt(index)));
   };
   return { name: `TypeScript client, ${method}`, count: KEYS, isKvorumOnly: true, prepare: writeKeys, run };
 }

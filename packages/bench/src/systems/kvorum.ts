@@ -220,13 +220,13 @@ export class KvorumCluster implements System {
   }
 
   /** Runs `kvorum start`, as users do. A member with a hook needs an IPC channel, and so another entry. */
-  #spawn(index: number, name: string, ...join: readonly string[]): ServerProcess {
+  #spawn(index: number, name: string, ...joinWords: readonly string[]): ServerProcess {
     const { checkout = THIS_CHECKOUT, flags = [], environmentOf, onSpawned } = this.#options;
-    const config = ["--config", this.#configFile(name), ...join];
+    const config = ["--config", this.#configFile(name), ...joinWords];
     const env = environmentOf?.(index) ?? {};
     const entry = resolve(checkout, "packages/cli/dist/bundle/main.js");
     const server =
-      flags.length > 0 && join.length === 0
+      flags.length > 0 && joinWords.length === 0
         ? this.#resources.node(name, [...flags, entry, ...config], env)
         : this.#resources.spawn(name, process.execPath, [...flags, this.#launcher, "start", ...config], {
             env,

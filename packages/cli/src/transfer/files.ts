@@ -43,11 +43,11 @@ export async function exportKeys(
   const prefix = Buffer.from(options.prefix ?? "");
   const omissions = new Omissions();
   for (const text of await missingRegions(link, id)) omissions.addWarning(text);
+  const read = (from: Uint8Array): Promise<ExportPage> =>
+    link.withRetries(() => link.export({ from, lastSlot: last, namespace: id }, name));
   let keys = 0;
   await terminal.drain(markerOf(options.format));
   await withProgress(terminal, async (show) => {
-    const read = (from: Uint8Array): Promise<ExportPage> =>
-      link.withRetries(() => link.export({ from, lastSlot: last, namespace: id }, name));
     for (let reading: Promise<ExportPage> | null = read(bucketStart(first, 0, 0)); reading !== null;) {
       const page: ExportPage = await reading;
       // The members read the next page while this one is written. Its failure is thrown when it is awaited.
