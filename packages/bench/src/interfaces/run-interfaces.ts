@@ -89,7 +89,7 @@ async function startKvorum(
   return { name, pids: pidsOf(cluster), redis: clientOf(resources, cluster.port(0)), cluster, resources };
 }
 
-/** One Redis that syncs every write, as kvorum does, but has no replicas. */
+/** Starts a Redis server that syncs every write, so that it is as durable as a single kvorum replica. */
 async function startRedis(resources: RunResources): Promise<Side> {
   const [port = 0] = resources.ports(1);
   const settings = {

@@ -1,9 +1,9 @@
-/** What `npm run bench -- interfaces` measures, and the servers that it measures it on. */
+/** The workloads of `npm run bench -- interfaces`, and the stores on which they run. */
 import type { Redis } from "ioredis";
 import type { RunResources } from "../processes/run-resources.ts";
 import type { KvorumCluster } from "../systems/kvorum.ts";
 
-/** One of the stores that are compared, with a client that is connected to it. */
+/** A store in the comparison, with a client that is connected to it. */
 export interface Side {
   readonly name: string;
   readonly pids: readonly number[];

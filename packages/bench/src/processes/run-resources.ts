@@ -6,7 +6,7 @@ import { claimPorts, type PortBlock } from "@kvorum/testkit";
 import { BenchFailure, EXIT, messageOf } from "./failure.ts";
 import { ServerProcess, type SpawnOptions } from "./server-process.ts";
 
-/** The flags and environment of a member in production. */
+/** The flags and environment that the manual gives for a member that `kvorum start` cannot tune. */
 const NODE_FLAGS = ["--max-semi-space-size=32"];
 const NODE_ENVIRONMENT = {
   UV_THREADPOOL_SIZE: "8",

@@ -12,7 +12,7 @@ const FIRST_ROWS = 16;
 const SCANS_MAX = 16;
 /** A scan may read this many of a page's last rows again, because it returns only whole buckets. */
 const REPEATED_ROWS_MAX = 32;
-/** One more than the largest page has. */
+/** A part can hold the largest page and one further row, which shows whether more rows follow. */
 const PART_ROWS_MAX = 1_025;
 /** Rows that the library hands over in one iteration. Each takes the event loop about 6 µs. */
 const ITERATION_ROWS_MAX = 128;

@@ -17,7 +17,7 @@ export interface Scored {
   readonly score: number;
 }
 
-/** One end of a range: a score, or a member as Latin-1. Null stands for the lexicographical `-` and `+`. */
+/** A bound of a range: a score, or a member as Latin-1. Null stands for the lexicographical `-` and `+`. */
 export interface Bound {
   readonly value: number | string | null;
   readonly isIncluded: boolean;
