@@ -35,6 +35,8 @@ LABEL org.opencontainers.image.title="kvorum" \
   org.opencontainers.image.base.name="${NODE_IMAGE}"
 
 ENV UV_THREADPOOL_SIZE=8 MALLOC_ARENA_MAX=2 NODE_OPTIONS="--max-semi-space-size=32 --v8-pool-size=1"
+# glibc would keep freed large buffers, and they count toward the memory limit.
+ENV MALLOC_MMAP_THRESHOLD_=262144
 # Kubernetes can verify runAsNonRoot only for a numeric user.
 USER 1000:1000
 # The Redis protocol, HTTP, and peer traffic.
