@@ -7,7 +7,6 @@
  * undo, the undo gives way to it.
  */
 import {
-  DEFAULT_LIMITS,
   type FollowedNamespace,
   LOST_SIBLINGS,
   type Omissions,
@@ -217,6 +216,9 @@ export class Undoer {
   }
 }
 
+/** The conflict ledger of every release, including 1.0.0-rc.3, keeps values of this size in full. */
+const LEDGER_VALUE_BYTES = 64 * 1024;
+
 /**
  * A key that is or was global is written conditionally. So is a delete, which leaves a key plain. Under
  * `lww`, a key with large values is too, because the conflict ledger could not return a racing one.
@@ -227,7 +229,7 @@ function needsCondition(
   after: readonly Version[],
 ): boolean {
   const { hasPlainWrites, conflicts } = POLICIES[policy];
-  const bytesMax = conflicts === "dropped" ? DEFAULT_LIMITS.conflictValueBytesMax : Infinity;
+  const bytesMax = conflicts === "dropped" ? LEDGER_VALUE_BYTES : Infinity;
   return (
     !hasPlainWrites ||
     before.length === 0 ||

@@ -184,7 +184,7 @@ export const DEFAULT_LIMITS: Limits = {
   hintRetryMsMax: 30_000,
   hintAgeMsMax: 3600 * 1000,
 
-  conflictValueBytesMax: 64 * 1024,
+  conflictValueBytesMax: LIMIT_SETTINGS.maxCollectionBytes.default,
   conflictPageMax: 100,
 };
 
@@ -218,7 +218,7 @@ export function checkLimits(limits: Limits): Limits {
   );
   assert(limits.keyBytesMax <= 65_000, "the key size limit must fit in 16 bits");
   assert(
-    limits.maxConflictLedgerBytes > 16 * (limits.conflictValueBytesMax + limits.keyBytesMax),
+    limits.maxConflictLedgerBytes > 4 * (limits.conflictValueBytesMax + limits.keyBytesMax),
     "the conflict ledger must be large enough for several entries",
   );
   assert(limits.hintWindowMax >= 1, "the hint limits must allow hints to be delivered");

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import type { Limits } from "../model/limits.ts";
+import { DEFAULT_LIMITS, type Limits } from "../model/limits.ts";
 import type { ConflictStatus } from "../replication/ledger/conflict-ledger.ts";
 import { parseConflictKey } from "../storage/keyspace.ts";
 import { flipped } from "../fixtures/storage/held-storage.fixture.ts";
@@ -104,6 +104,20 @@ test("only the length and digest of an oversized value are stored", () => {
   const [entry] = cluster.conflicts(1).entries;
   expect(entry).toMatchObject({ value: null, valueBytes: 2, versionKind: "value", kind: "concurrent" });
   expect(entry?.digest).toHaveLength(16);
+});
+
+test("a value as large as a collection is stored in full, and a page of such values is limited", () => {
+  const cluster = new TestCluster(7, {}, "lww");
+  const value = "v".repeat(DEFAULT_LIMITS.maxCollectionBytes);
+  for (let i = 0; i < 14; i++) {
+    const context = cluster.get(1, `k${i}`).token();
+    for (const each of [value, "later"]) expect(cluster.set(1, `k${i}`, each, { context }).code).toBe("OK");
+    cluster.run(10);
+  }
+  const { entries, next } = cluster.conflicts(1, { count: 100 });
+  expect(new Set(entries.map((entry) => entry.value?.length))).toEqual(new Set([value.length]));
+  expect(entries.length).toBeLessThanOrEqual(24);
+  expect(next).not.toBeNull();
 });
 
 test("replaced siblings are listed as soon as the write is acknowledged, though the coordinator's disk lags", () => {

@@ -18,7 +18,7 @@ import {
 
 const MIB = 1 << 20;
 
-/** Builds the largest possible page of KV.CONFLICTS: a hundred entries, each with a whole 64 KiB value. */
+/** Builds a page of KV.CONFLICTS that is slightly larger than the largest possible one. */
 function largestPage(): FoundConflict[] {
   const entry = { ...testConflict(NOW_MS), valueBytes: 65_536, value: Buffer.alloc(65_536, "v") };
   return Array.from({ length: 100 }, () => entry);

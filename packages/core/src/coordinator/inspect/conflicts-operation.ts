@@ -13,6 +13,9 @@ import type { ConflictsRequest, ConflictsHandler, FoundConflict } from "../reque
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { listConflicts } from "./conflicts-call.ts";
 
+/** The values of a page may take this much, so that its reply fits in a client's output buffer. */
+const PAGE_BYTES_MAX = 6 * 1024 * 1024;
+
 export class ConflictsOperation extends CoordinatorOperation {
   readonly #request: ConflictsRequest;
   readonly #handler: ConflictsHandler;
@@ -81,10 +84,12 @@ export class ConflictsOperation extends CoordinatorOperation {
     if (!isListed) this.#found.push(found);
   }
 
-  /** Keeps only the newest `count` entries, and leaves the rest for the next page. */
+  /** Keeps only the newest `count` entries that fit in a page, and leaves the rest for the next page. */
   #cut(): void {
-    const { count } = this.#request;
     this.#found.sort((a, b) => comparePositions(b, a));
+    let bytes = 0;
+    const fitting = this.#found.filter(({ value }) => (bytes += value?.length ?? 0) <= PAGE_BYTES_MAX);
+    const count = Math.min(this.#request.count, fitting.length);
     const last = this.#found[count - 1];
     if (this.#found.length <= count || last === undefined) return;
     this.#found = this.#found.filter((found) => comparePositions(found, last) >= 0);
