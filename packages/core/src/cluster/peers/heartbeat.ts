@@ -11,6 +11,7 @@
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";
 import type { Timers } from "../../control/timers.ts";
+import type { Clock } from "../../ports/clock.ts";
 import type { PeerLink } from "./link.ts";
 import type { Peer } from "./peer.ts";
 import type { Pings } from "./pings.ts";
@@ -19,6 +20,9 @@ import type { Pings } from "./pings.ts";
 const DEAD_AFTER_SUSPICIONS = 10;
 /** The bulk link is pinged only at one in this many turns of its peer. */
 const BULK_EVERY_BEATS = 10;
+/** A beat comes early by at most this share of the period, and late by at most `JITTER_MS`. */
+const DRIFT_SHARE = 0.1;
+const JITTER_MS = 1;
 
 export interface HeartbeatHandler {
   drop(link: PeerLink, reason: string): void;
@@ -28,6 +32,7 @@ export interface HeartbeatHandler {
 export class Heartbeat extends Timer {
   readonly #limits: Limits;
   readonly #timers: Timers;
+  readonly #clock: Pick<Clock, "wallMs">;
   readonly #peers: Iterable<Peer>;
   readonly #pings: Pings;
   readonly #handler: HeartbeatHandler;
@@ -35,8 +40,7 @@ export class Heartbeat extends Timer {
   #turn = 0;
 
   constructor(
-    limits: Limits,
-    timers: Timers,
+    { limits, timers, clock }: { limits: Limits; timers: Timers; clock: Pick<Clock, "wallMs"> },
     peers: Iterable<Peer>,
     pings: Pings,
     handler: HeartbeatHandler,
@@ -44,6 +48,7 @@ export class Heartbeat extends Timer {
     super();
     this.#limits = limits;
     this.#timers = timers;
+    this.#clock = clock;
     this.#peers = peers;
     this.#pings = pings;
     this.#handler = handler;
@@ -61,7 +66,7 @@ export class Heartbeat extends Timer {
     const latenessMs = nowMs - this.dueMs;
     // Discount short pauses too: a beat runs before waiting pongs are read, so two pauses add up.
     if (latenessMs > this.#limits.pingEveryMs / 2) this.#discountPause(latenessMs, nowMs);
-    this.#timers.after(this, this.#limits.pingEveryMs);
+    this.#timers.after(this, this.#untilNextBeatMs());
     const distant = this.#distantCount();
     const turns = this.#turnsPerBeat(distant);
     let position = distant - this.#turn;
@@ -71,6 +76,16 @@ export class Heartbeat extends Timer {
     }
     this.#turn = distant <= turns ? 0 : (this.#turn + turns) % distant;
     this.#handler.onBeat(nowMs);
+  }
+
+  /**
+   * Beats drift toward multiples of the period on the wall clock, so that one wake-up serves the pings and
+   * pongs of many peers. Each moves by little, so a wrong clock cannot stretch or hurry them.
+   */
+  #untilNextBeatMs(): number {
+    const { pingEveryMs } = this.#limits;
+    const behindMs = Math.abs((this.#clock.wallMs() + JITTER_MS) % pingEveryMs) - JITTER_MS;
+    return pingEveryMs - Math.min(behindMs, DRIFT_SHARE * pingEveryMs);
   }
 
   /** Pings the partners, and the distant peers too if they are few, without waiting for the next beat. */
