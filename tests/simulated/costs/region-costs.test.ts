@@ -64,7 +64,7 @@ test.each([
     const samples = Array.from({ length: 7 }, () => {
       const cost = costOf(script, () => {
         script.ok(script.put(1, key));
-        script.sim.pass(150);
+        script.sim.pass(300);
       });
       return [cost.syncs, cost.local, cost.remote];
     });

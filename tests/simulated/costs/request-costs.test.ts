@@ -37,10 +37,10 @@ function costOf(cluster: VirtualCluster, member: number, command: string): numbe
  */
 test.each([
   { command: "GET string", cheapest: [0, 2, 2], dearest: [0, 2, 2] },
-  { command: "SET string VALUE", cheapest: [3, 8, 8], dearest: [3, 8, 8] },
-  { command: "INCR counter", cheapest: [6, 12, 12], dearest: [6, 14, 14] },
-  { command: "HSET hash field VALUE", cheapest: [6, 12, 12], dearest: [6, 14, 14] },
-  { command: "HSET hash field VALUE ; EXPIRE hash 60", cheapest: [6, 12, 12], dearest: [6, 16, 14] },
+  { command: "SET string VALUE", cheapest: [3, 6, 6], dearest: [3, 6, 6] },
+  { command: "INCR counter", cheapest: [5, 8, 8], dearest: [5, 10, 10] },
+  { command: "HSET hash field VALUE", cheapest: [5, 8, 8], dearest: [5, 10, 10] },
+  { command: "HSET hash field VALUE ; EXPIRE hash 60", cheapest: [5, 8, 8], dearest: [5, 12, 10] },
 ])("$command costs from $cheapest to $dearest, depending on the member", ({ command, cheapest, dearest }) => {
   const cluster = new VirtualCluster({ members: 3, isSteady: true });
   // The first conditional write also reads the disks, which may make its proposer count as slow for a moment.
@@ -58,7 +58,7 @@ test.each(["siblings", "lww", "strong", "merge"] as const)(
   (policy) => {
     const cluster = new VirtualCluster({ members: 3, policy, isSteady: true });
     cluster.sim.pass(500);
-    expect(costOf(cluster, 1, NEW_SESSION)).toEqual([6, 16, 14]);
+    expect(costOf(cluster, 1, NEW_SESSION)).toEqual([5, 12, 10]);
   },
 );
 
@@ -69,7 +69,7 @@ test("a key costs no more than a new one, however long it was idle", () => {
     cluster.sim.pass(idleMs);
     return costOf(cluster, 1, "HSET {visits}VALUE field 1").join();
   });
-  expect(costs).toEqual(costs.map(() => "6,14,14"));
+  expect(costs).toEqual(costs.map(() => "5,10,10"));
 });
 
 test.each(["siblings", "merge"] as const)(

@@ -2,45 +2,38 @@
  * Decides when a slow read asks further replicas: hedged requests (Dean and Barroso, "The Tail at Scale",
  * 2013).
  *
- * The delay follows the 97th percentile of reads: each read shortens it a little, each late one lengthens it.
- * A token bucket allows one hedge for 20 reads, so that hedges add little load when all replicas are slow. A
- * replica that a hedge has overtaken is asked last for a while.
+ * The delay follows the 97th percentile of reads. A token bucket allows one hedge for 20 reads, so that
+ * hedges add little load when all replicas are slow. A replica that a hedge has overtaken is asked last for a
+ * while.
  */
 import type { MemberId } from "../model/member.ts";
+import { HedgeDelay } from "./hedge-delay.ts";
 
-/** Shortest hedge delay. Timers have no finer resolution. */
-const DELAY_MS_MIN = 2;
 const LATE_SHARE = 0.03;
-/** A late read lengthens the hedge delay by this fraction. */
-const STEP = 0.05;
 const READS_PER_HEDGE = 20;
 /** Capacity of the token bucket: enough hedges for the reads in flight when a replica stalls. */
 const BURST_HEDGES = 100;
 const PASS_OVER_MS = 250;
 
 export class ReadHedges {
-  readonly #delayMsMax: number;
-  #delayMs: number;
+  readonly #delay: HedgeDelay;
   /** Tokens in the bucket. Each read adds one, and a hedge costs `READS_PER_HEDGE`. */
   #credit = BURST_HEDGES * READS_PER_HEDGE;
   readonly #passedOverUntilMs = new Map<MemberId, number>();
 
   constructor(delayMsMax: number) {
-    this.#delayMsMax = delayMsMax;
-    this.#delayMs = delayMsMax;
+    this.#delay = new HedgeDelay(LATE_SHARE, delayMsMax, delayMsMax);
   }
 
   /** Records the start of a read. Returns the ms after which the read counts as late and may hedge. */
   onRead(): number {
     this.#credit = Math.min(BURST_HEDGES * READS_PER_HEDGE, this.#credit + 1);
-    const delayMs = this.#delayMs;
-    if (delayMs > DELAY_MS_MIN) this.#delayMs *= 1 - LATE_SHARE * STEP;
-    return delayMs;
+    return this.#delay.next();
   }
 
   /** Lengthens the hedge delay. Call it once for each late read. */
   onLate(): void {
-    this.#delayMs = Math.min(this.#delayMsMax, this.#delayMs * (1 + STEP));
+    this.#delay.onLate();
   }
 
   /** Takes the tokens for one hedge. Returns false if the rate limit forbids hedging now. */

@@ -12,6 +12,7 @@ import type { Timers } from "../control/timers.ts";
 import type { CoordinatorDeps, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
 import { ReadHedges } from "../control/read-hedges.ts";
 import { HotRequests } from "../coordinator/operation/hot-requests.ts";
+import { Spares } from "../coordinator/operation/spares.ts";
 import { ReadRepairs } from "../coordinator/read/read-repairs.ts";
 import { CorruptRecordRepair } from "../coordinator/read/corrupt-record-repair.ts";
 import { Hints } from "../repair/hints/hints.ts";
@@ -24,6 +25,7 @@ import type { ConflictLedger } from "../replication/ledger/conflict-ledger.ts";
 import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import type { TimestampIssuer } from "../replication/replica/timestamp-issuer.ts";
 import type { AnyOperation } from "../replication/replica/operation.ts";
+import { KnownRecords, type KnownRecordsDeps } from "../replication/replica/known-records.ts";
 import { Probes } from "../replication/replica/probes.ts";
 import { ScanServer } from "../replication/replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
@@ -48,6 +50,7 @@ export interface SharedDeps {
   readonly ledger: ConflictLedger;
   readonly counters: Counters;
   readonly keyCounts: KeyCounts;
+  readonly digestAround: KnownRecordsDeps["digestAround"];
   readonly admission: Admission;
   readonly disk: DiskWatch;
   readonly headroom: DiskHeadroom;
@@ -130,6 +133,8 @@ export function coordinationOf(shared: SharedDeps): Coordination {
   const hints = new Hints({ ...shipping, self, events, copyable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
   const acceptors = acceptorStoreOf(shared);
+  const probes = new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled });
+  const newSpares = (): Spares => new Spares({ self, timers, peers: links, probes }, limits.readHedgeMs);
   const deps: CoordinatorDeps = {
     self,
     topology,
@@ -156,7 +161,7 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     peers: links,
     rollbacks: links.rollbacks,
     calls,
-    probes: new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled }),
+    probes,
     repairer,
     repairs: new ReadRepairs(() => deps),
     budget,
@@ -172,6 +177,8 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     operations,
     counters,
     hedges: new ReadHedges(limits.readHedgeMs),
+    spares: { clocking: newSpares(), preparing: newSpares(), accepting: newSpares() },
+    known: new KnownRecords({ self, peers: links, store, digestAround: shared.digestAround }),
     hotRequests: new HotRequests(timers),
     clusterHash: clusterHashOf(topology),
     lateMs,

@@ -6,7 +6,7 @@ import type { Topology } from "./topology.ts";
 
 /** The oldest and the newest protocol version that this release supports. */
 export const PROTOCOL_MIN = 19;
-export const PROTOCOL_MAX = 23;
+export const PROTOCOL_MAX = 24;
 
 /**
  * The protocol version that a release needs in order to read what this one stores. Data directories and
@@ -25,6 +25,9 @@ export const PROTOCOL_SHARED_LEDGER = 21;
 
 /** The first version in which a proposer can be offered a request (design/regions.md#two-round-trips). */
 export const PROTOCOL_OFFERS = 22;
+
+/** The first version in which a replica is told of records (design/writes-and-reads.md#one-disk-read). */
+export const PROTOCOL_KNOWN_RECORDS = 24;
 
 /** The refusal of a member that runs 1.0.0-rc.2. It follows the member's name. */
 export const RUNS_RC2_TEXT =

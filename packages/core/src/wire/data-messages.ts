@@ -71,6 +71,7 @@ export const encodeKeepAfterFailover = message(52, "onKeepAfterFailover", u32, s
 export const encodeKeepForRegions = message(51, "onKeepForRegions", id, deadline, bool, storageKey);
 export const encodeProbe = message(26, "onProbe", u64);
 export const encodeProbed = message(27, "onProbed", u64, bool, u64);
+export const encodeKnownRecord = message(28, "onKnownRecord", storageKey, shortBytes(), bytes);
 export const encodeRead = message(18, "onRead", id, deadline, bool, bool, storageKey);
 export const encodeReadReply = message(19, "onReadReply", id, code, bool, record);
 export const encodeCount = message(22, "onCount", id, deadline, namespace, list(u16, 0xffff));

@@ -27,12 +27,14 @@ const hangReads: Stall = ({ disk }) => {
 };
 
 /**
- * Sets up a cluster whose reads cycle through `keys` stored keys. The caches are minimal, so that every read
- * goes to the disks.
+ * Sets up a cluster whose reads cycle through `keys` stored keys. Only the coordinator has caches, so it has
+ * no disk read to share, and every read goes to the disk of a peer.
  */
 function reading(code: CoreCode, keys: number) {
   const limits = { ...core.DEFAULT_LIMITS, valueCacheBytesMax: 0, contextCacheEntriesMax: 1 };
-  const { script, sim } = formed(code, { limits });
+  const bootMember: CoreCode["bootMember"] = (deps, booted) =>
+    code.bootMember(deps.self === 1 ? { ...deps, limits: core.DEFAULT_LIMITS } : deps, booted);
+  const { script, sim } = formed({ ...code, bootMember }, { limits });
   let asked = 0;
   const nextKey = (): string => `key-${asked++ % keys}`;
   for (const write of Array.from({ length: keys }, () => script.put(1, nextKey()))) script.ok(write);

@@ -155,8 +155,11 @@ const overwrites = afterBurst(14_000, (script, at) => script.put(1, `key-${at % 
 const growth = afterBurst(4_000, (script, at) => script.put(1, `{${at % 100}}${at}`), {
   limits: { ...LIMITS, leafKeysMax: 2 },
 });
-const conditionalWrites = afterBurst(2_000, (script, at) =>
-  script.conditional(1, `key-${at}`, PUT, () => undefined),
+/** With two replicas there is no spare, so each has a row for every key, as the trimmer's pace assumes. */
+const conditionalWrites = afterBurst(
+  2_000,
+  (script, at) => script.conditional(1, `key-${at}`, PUT, () => undefined),
+  { members: 2, replicas: 2 },
 );
 function deletes(code: CoreCode): string[] {
   const keys = 9_000;

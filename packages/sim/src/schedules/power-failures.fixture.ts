@@ -116,6 +116,7 @@ class Run {
       ["Counted", "Scanned", "ListConflicts reply", "AskForReport reply", "ReadRecords reply"],
       () => this.#list(),
     );
+    this.#repeat(["KnownRecord"], () => this.#readAfterRestart());
     this.#repeat(["StoreConflict reply"], () => this.#replaceSiblings());
     this.#repeat(["ReadJournal reply", "AskForLag reply"], () => this.#followFeed());
     this.#repeat(["Hint", "KeepHint", "DeliverHints reply", "LeaveReply"], () => this.#writeDuringOutage());
@@ -252,6 +253,13 @@ class Run {
     if (api !== null) this.#code.runTask(api.changes.export(everything), ignore);
     if (api !== null) api.reports.answer = () => "report";
     this.#api(2)?.reports.ask(1, "query", ignore);
+    this.#sim.pass(500);
+  }
+
+  #readAfterRestart(): void {
+    this.#restart(1);
+    this.#settle();
+    for (const key of this.#acknowledged) this.#script.get(1, key);
     this.#sim.pass(500);
   }
 

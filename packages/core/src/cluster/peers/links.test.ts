@@ -108,6 +108,8 @@ test("the foreground link carries bulk traffic while the bulk link is down", () 
 
 test("a link with a full send buffer accepts no new messages, but finishes its open frame", () => {
   const { cluster, a, b } = pair();
+  // A read of a cached key asks its peers at once.
+  for (const key of ["first", "second"]) cluster.get(1, key);
   const onRead = vi.spyOn(running(b).messages, "onRead");
   cluster.read(1, "first", 2, "none");
   a.fullChannels = ["foreground", "bulk"];

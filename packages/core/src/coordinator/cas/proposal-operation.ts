@@ -33,6 +33,7 @@ import type { PreparedReply } from "../../wire/messages.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { lingerMs, lingerTarget } from "../operation/linger.ts";
 import { STALLED } from "../operation/request-checks.ts";
+import { NO_SPARES, type Spares } from "../operation/spares.ts";
 import { Commit } from "../write/commit.ts";
 import { Acceptors } from "./acceptors.ts";
 import { Attempt, type Proposal } from "./attempt.ts";
@@ -64,6 +65,12 @@ class Phase {
   readonly beganMs: number;
   /** True while requests are being sent, during which the local acceptor may answer synchronously. */
   isAsking = false;
+  /** Sends the phase's request, and returns false if it was definitely not sent. */
+  isSent: (replica: MemberId) => boolean = () => false;
+  /** The acceptors that have not been asked, because the others are a quorum. */
+  spares = NO_SPARES;
+  /** True once the spares have been asked because another acceptor was late. */
+  isHedged = false;
   /** True once an acceptor has refused the ballot. */
   isContested = false;
   /** The most specific error that an acceptor has answered. */
@@ -152,6 +159,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     if (tag !== this.id) return;
     if (entry.corrupt) this.deps.repairer.repair(entry, null);
     const own = entry.corrupt ? null : entry.committed;
+    this.deps.known.share(entry, this.#acceptors.where.replicas);
     this.#prepare(own, !this.#batch.isRead || this.#acceptors.needsRoundFor(own));
   }
 
@@ -167,7 +175,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     if (needsBallot && issued === 0) return this.#awaitTimestamps();
     const ballot = needsBallot ? this.#acceptors.ballotAt(issued) : NO_BALLOT;
     this.#attempt = new Attempt(ballot, own);
-    this.#askAll((replica) => this.#acceptors.prepare(replica, this.#deadline, ballot, own));
+    this.#begin((replica) => this.#acceptors.prepare(replica, this.#deadline, ballot, own));
   }
 
   override onPrepared(peer: MemberId, code: OutcomeCode, reply: PreparedReply): void {
@@ -194,7 +202,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       case "postpone":
         return this.#postpone(decision.plan);
       case "await-confirmation":
-        return this.#watch(CONFIRMATION_POLL_MS);
+        this.#watch(CONFIRMATION_POLL_MS);
+        return this.#askSpares();
     }
   }
 
@@ -227,7 +236,7 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       if (this.#batch.jobs.some(({ isDone }) => isDone)) this.#open();
       else this.#accept(proposal, corrupt);
     };
-    this.#askAll((replica) =>
+    this.#begin((replica) =>
       this.#acceptors.log(replica, entries, (code) => this.#onAnswer(replica, code, NO_BALLOT)),
     );
   }
@@ -247,9 +256,13 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       ({ isOffer, requester, envelope }) =>
         isOffer && plan.outcomes.find(requester, envelope.id)?.isLeftOut === true,
     );
+    // An acceptor that was late in the prepare phase may have begun to hang.
+    const isForAll = corrupt !== 0 || this.#phase.isHedged;
     this.#enter("accepting");
     const proposal = { ballot, outcomes: plan.outcomes.encode(), record };
-    this.#askAll((replica) => this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal));
+    const isSent = (replica: MemberId): boolean =>
+      this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal);
+    this.#begin(isSent, isForAll);
   }
 
   override onAccepted(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
@@ -315,20 +328,45 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     return commit;
   }
 
-  /** Asks all acceptors rather than a bare majority, so that a slow one cannot delay the phase. */
-  #askAll(isSent: (replica: MemberId) => boolean): void {
+  /** Null if the phase asks all acceptors at once, as it does across regions, where a hedge would be slow. */
+  get #spares(): Spares | null {
+    const { name } = this.#phase;
+    const isLocal = this.#acceptors.regions.length === 1;
+    return isLocal && (name === "preparing" || name === "accepting") ? this.deps.spares[name] : null;
+  }
+
+  /** Sends the phase's request to a bare majority if that is likely to answer soon, and otherwise to all. */
+  #begin(isSent: Phase["isSent"], isForAll = false): void {
+    const phase = this.#phase;
+    const { members, where } = this.#acceptors;
+    const spares = isForAll ? null : this.#spares;
+    phase.isSent = isSent;
+    phase.spares = spares?.among(members, where.w) ?? NO_SPARES;
+    if (spares === null || phase.spares.length === 0) return this.#ask(members);
+    this.#watch(spares.nextDelayMs());
+    this.#ask(members.filter((replica) => !phase.spares.includes(replica)));
+  }
+
+  #askSpares(): void {
+    const { spares } = this.#phase;
+    this.#phase.spares = NO_SPARES;
+    if (spares.length > 0) this.#ask(spares);
+  }
+
+  #ask(replicas: readonly MemberId[]): void {
     const phase = this.#phase;
     phase.isAsking = true;
-    for (const replica of this.#acceptors.members)
-      if (!isSent(replica)) this.#fail(replica, "QUORUM", NO_BALLOT);
+    for (const replica of replicas) if (!phase.isSent(replica)) this.#fail(replica, "QUORUM", NO_BALLOT);
     phase.isAsking = false;
     this.#settle();
   }
 
   #onAnswer(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
     this.#batch.answerMs = Math.max(this.#batch.answerMs, this.deps.timers.nowMs() - this.#phase.beganMs);
-    if (code === "OK") this.#acceptors.poll.onSuccess(peer);
-    else this.#fail(peer, code, promised);
+    if (code === "OK") {
+      this.#acceptors.poll.onSuccess(peer);
+      this.#spares?.onAnswered(peer);
+    } else this.#fail(peer, code, promised);
     this.#settle();
   }
 
@@ -359,7 +397,8 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     else if (poll.isReached) {
       this.#enter("committing");
       this.#commit();
-    } else if (poll.isLost && isContested && this.#givesWay) this.#refuse("QUORUM", GAVE_WAY);
+    } else if (this.#phase.spares.length > 0 && poll.needsMore) this.#askSpares();
+    else if (poll.isLost && isContested && this.#givesWay) this.#refuse("QUORUM", GAVE_WAY);
     else if (poll.isLost && (isContested || this.#batch.hasProposed)) this.#backOff();
     else if (poll.isLost) this.#refuse(refusal, "");
   }
@@ -378,7 +417,15 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
     if (this.#batch.jobs.every(({ isDone }) => isDone)) return this.#refuse("TIMEOUT", "");
     this.#watch();
     if (name === "backoff" || isContested) this.#open();
+    else if (this.#phase.spares.length > 0) this.#hedge();
     else if (name === "preparing") this.#settle();
+  }
+
+  #hedge(): void {
+    const { members, poll } = this.#acceptors;
+    this.#phase.isHedged = true;
+    this.#spares?.onLate(members.filter((replica) => poll.isAwaited(replica)));
+    this.#askSpares();
   }
 
   /**

@@ -10,6 +10,8 @@ import type { NamespaceId } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
 import { ALL, EACH_QUORUM, QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { HotRequests } from "./hot-requests.ts";
+import type { Spares } from "./spares.ts";
+import type { KnownRecords } from "../../replication/replica/known-records.ts";
 import type { Events } from "../../ports/events.ts";
 import type { Storage } from "../../ports/storage.ts";
 import type { HintKeeper } from "../../replication/replica/hint-keeper.ts";
@@ -80,6 +82,9 @@ export interface CoordinatorDeps extends OperationDeps {
   readonly placement: KeyPlacement;
   readonly counters: Counters;
   readonly hedges: ReadHedges;
+  /** Each kind of round has its own spares, because a replica whose disk hangs still answers the others. */
+  readonly spares: Readonly<Record<"clocking" | "preparing" | "accepting", Spares>>;
+  readonly known: KnownRecords;
   readonly hotRequests: HotRequests;
   /** A hash of the cluster's name, for context tokens. */
   readonly clusterHash: number;

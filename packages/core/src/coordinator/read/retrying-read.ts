@@ -26,8 +26,6 @@ const REPEATS_MAX = 2;
 const OVERDUE_HEDGES = 4;
 /** A read of another region hedges almost at once, because asking later would cost a long round trip. */
 const FAR_HEDGE_MS = 1;
-/** Added to a slow peer's round-trip time, so that it is asked last. */
-const SLOW_PENALTY_MS = 10_000;
 
 export abstract class RetryingRead extends CoordinatorOperation {
   readonly storageKey: Bytes;
@@ -118,10 +116,8 @@ export abstract class RetryingRead extends CoordinatorOperation {
   }
 
   #costOf({ member }: ReplicaProgress): number {
-    const { self, peers, hedges, probes } = this.deps;
-    if (member === self) return -1;
-    const penaltyMs = (probes.isSlow(member) ? SLOW_PENALTY_MS : 0) + hedges.penaltyMs(member, this.#startMs);
-    return peers.roundTripMs(member) + penaltyMs;
+    const { self, hedges, probes } = this.deps;
+    return member === self ? -1 : probes.distanceMs(member) + hedges.penaltyMs(member, this.#startMs);
   }
 
   // Replicas that fail, or are busy.

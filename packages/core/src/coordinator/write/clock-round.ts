@@ -14,6 +14,7 @@ import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { ProbeWaiter } from "../../replication/replica/probes.ts";
 import { type CoordinatorDeps, CoordinatorOperation } from "../operation/coordination.ts";
 import { HANDED_OVER, type Refusal, STALLED } from "../operation/request-checks.ts";
+import { NO_SPARES } from "../operation/spares.ts";
 import { GetOperation } from "../read/get-operation.ts";
 import { type CheckedWrite, refuseWrite } from "./checked-write.ts";
 
@@ -29,6 +30,8 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   /** Bitmask of the replicas whose probe replies are outstanding. */
   #awaited = 0;
   #heard = 0;
+  /** The replicas that are probed only if another one fails or is late. */
+  #spares = NO_SPARES;
   #isReading = false;
   #isLinkFull = false;
 
@@ -44,8 +47,8 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   /** Starts the round. If this member can only forward the write (not `isNeeded`), it asks nobody. */
   start(isNeeded: boolean): void {
-    const { self, peers, probes, timers } = this.deps;
-    const { request, place, deadlineMs } = this.write;
+    const { timers } = this.deps;
+    const { request, deadlineMs } = this.write;
     this.write.progress.enter("clocking");
     this.register();
     timers.at(this, deadlineMs);
@@ -54,16 +57,39 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     else if (!isNeeded || this.#reachable < this.#needed) this.#end(false);
     else if (this.#hasMoved || this.#dependsOnRecord) this.#readMetadata();
     else if (this.write.clock !== 0) this.#end(true);
-    else {
-      for (let at = 0; at < place.replicas.length; at++) {
-        const replica = place.replicas[at] ?? 0;
-        if (replica === self) this.#heard++;
-        else if (!peers.reachable(replica)) continue;
-        else if (probes.ask(replica, this)) this.#awaited |= 1 << at;
-        else this.#isLinkFull = true;
-      }
-      this.#settle();
-    }
+    else this.#probeQuorum();
+  }
+
+  #probeQuorum(): void {
+    const { self, timers } = this.deps;
+    const spares = this.deps.spares.clocking;
+    const { place, deadlineMs } = this.write;
+    if (place.replicas.includes(self)) spares.onAnswered(self);
+    this.#spares = spares.among(place.replicas, this.#needed);
+    if (this.#spares.length > 0) timers.at(this, Math.min(deadlineMs, timers.nowMs() + spares.nextDelayMs()));
+    for (const replica of place.replicas) if (!this.#spares.includes(replica)) this.#probe(replica);
+    this.#settle();
+  }
+
+  #probe(replica: MemberId): void {
+    const { self, peers, probes } = this.deps;
+    if (replica === self) this.#heard++;
+    else if (!peers.reachable(replica)) return;
+    else if (probes.ask(replica, this)) this.#awaited |= this.#bitOf(replica);
+    else this.#isLinkFull = true;
+  }
+
+  #probeSpares(): void {
+    for (const replica of this.#takeSpares()) this.#probe(replica);
+    this.#settle();
+  }
+
+  /** Returns the spares that are left, and sets the timer back to the deadline. */
+  #takeSpares(): readonly MemberId[] {
+    const spares = this.#spares;
+    this.#spares = NO_SPARES;
+    if (spares.length > 0) this.deps.timers.at(this, this.write.deadlineMs);
+    return spares;
   }
 
   /** Stops the deadline timer, because another operation takes the write over. */
@@ -82,6 +108,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     if (counts) {
       this.#heard++;
       this.fastest ||= peer;
+      this.deps.spares.clocking.onAnswered(peer);
     }
     this.#settle();
   }
@@ -109,7 +136,12 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     this.#refuse(STALLED);
   }
 
-  override onTimer(): void {
+  override onTimer(nowMs: number): void {
+    if (nowMs < this.write.deadlineMs) {
+      const { replicas } = this.write.place;
+      this.deps.spares.clocking.onLate(replicas.filter((each) => (this.#awaited & this.#bitOf(each)) !== 0));
+      return this.#probeSpares();
+    }
     const within = `within ${Math.round(this.write.request.timeoutMs)} ms`;
     const what = this.#isAsking ? "a majority of the replicas did not respond" : "the write could not begin";
     this.#refuse({ code: "TIMEOUT", text: `${what} ${within}; nothing was written` });
@@ -119,6 +151,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     const { request, place, deadlineMs } = this.write;
     const { namespace, key } = request;
     this.#isReading = true;
+    this.#takeSpares();
     const timeoutMs = Math.max(1, deadlineMs - this.deps.timers.nowMs());
     const read = { namespace, key, r: QUORUM, metadataOnly: true, repair: "none", timeoutMs } as const;
     if (this.deps.placement.replicasOf(namespace, place.slot).length === 0) this.#end(false);
@@ -141,6 +174,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
     for (let at = 0; at < replicas.length; at++)
       if ((this.#awaited & (1 << at)) !== 0 && this.deps.peers.linked(replicas[at] ?? 0)) possible++;
     if (possible >= needed) return;
+    if (this.#spares.length > 0) return this.#probeSpares();
     // A full link means overload, not a network partition. Refuse the write, because writing without a
     // majority could create siblings.
     if (this.#isLinkFull) this.#refuse({ code: "OVERLOADED", text: "" });
@@ -191,6 +225,7 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
 
   #end(hasMajority: boolean): void {
     this.hasMajority = hasMajority;
+    this.#takeSpares();
     this.write.progress.enter("queued");
     this.#onEnded(this.write.place.storageKey);
   }

@@ -105,6 +105,7 @@ export class PutOperation implements RecordBuilder, RecordHandler, TimestampWait
 
   onEntry(attempt: number, entry: KeyEntry): void {
     if (!this.#write.isBuilding(attempt)) return;
+    if (this.#write.copy?.target === 0) this.#deps.known.share(entry, this.#write.where.replicas);
     if (this.#write.isOverdue) this.#write.onTimer();
     else if (entry.corrupt) this.#onCorrupt(entry);
     else this.#onLoaded(entry, this.#context?.withRemote(entry.latest) ?? entry.latest);

@@ -7,6 +7,7 @@ import { DEPTH_MIN, LANES, type TreeDigest, addTo, newDigest, takeFrom } from ".
 import type { Topology } from "../../model/topology.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
+import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import { CountTable } from "./count-table.ts";
 import { Ranks } from "./ranks.ts";
 import { SlotTree } from "./slot-tree.ts";
@@ -168,6 +169,17 @@ export class SlotTrees {
   /** Whether the slot's digests match the records that a restart would find. */
   isComparable(slot: number): boolean {
     return this.#exact[slot] === 1 && this.loading[slot] === 0;
+  }
+
+  /**
+   * The digest of the records that have the key's slot and rank, as a view that the next commit changes. Null
+   * if it may not describe exactly the committed records.
+   */
+  digestAround(storageKey: Bytes): Bytes | null {
+    const slot = slotOfRecordKey(storageKey);
+    if (!this.isComparable(slot) || this.incomplete[slot] === 1) return null;
+    const root = this.of(slot).digests[this.ranks.of(namespaceOfRecordKey(storageKey))];
+    return root === undefined ? null : new Uint8Array(root.buffer, root.byteOffset, 4 * LANES);
   }
 
   /** Whether all slots of the partition are comparable. */

@@ -27,6 +27,8 @@ export class KeyEntry implements ByteKeyed {
   readonly hash: number;
   /** False until the key's record has been loaded from the cache or the engine. */
   loaded = false;
+  /** True if `committed` was read from the engine, because the key was not cached. */
+  isFromDisk = false;
   /** 0 if the record is valid. Otherwise a number for this detection (design/storage.md#corruption). */
   corruption = 0;
   /** The newest record that this member built or merged, perhaps not committed yet; null if there is none. */

@@ -162,6 +162,14 @@ export class RecordStore implements StorageHandler {
     return settled.loaded ? settled : null;
   }
 
+  /** Caches the metadata of a key that is not in memory. It must be that of the committed record. */
+  remember(key: Bytes, metadata: Bytes): void {
+    if (this.#removals.size > 0 || this.peek(key) !== null) return;
+    const entry = new KeyEntry(key, keyHash(key));
+    entry.committed = metadata;
+    this.#cache.keep(entry);
+  }
+
   /** Like `peek`, but null for a key that is only cached, whose record is the same as the storage's. */
   inUse(key: Bytes): KeyEntry | null {
     return this.#entries.get(key, keyHash(key));
@@ -307,6 +315,7 @@ export class RecordStore implements StorageHandler {
     const before = entry.committed;
     if (sequence > entry.committedSequence) {
       entry.committedSequence = sequence;
+      entry.isFromDisk = false;
       entry.committed = record.length === 0 ? null : record;
       entry.changed = true;
     }
@@ -343,6 +352,7 @@ export class RecordStore implements StorageHandler {
     const broken = error !== null || (stored !== null && !isRecord(stored));
     if (!entry.loaded) {
       entry.loaded = true;
+      entry.isFromDisk = true;
       this.#onFound(entry, stored, broken);
       // An ingested record is journaled before anyone sees it, because a crash could still lose it.
       entry.replacing = entry.latest !== null && this.unflushed.has(entry.key);
