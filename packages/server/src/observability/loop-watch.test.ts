@@ -14,13 +14,13 @@ test("delays are counted, and stalls are logged at most once per second", () => 
     nowMs += ms;
     watch.check();
   };
-  after(50);
-  after(49);
-  after(50 + 299);
+  after(100);
+  after(99);
+  after(100 + 299);
   expect([watch.stalls, watch.delays.count, reported]).toEqual([0, 3, []]);
-  after(50 + 300);
-  after(50 + 400);
-  after(50 + 1_000);
+  after(100 + 300);
+  after(100 + 400);
+  after(100 + 1_000);
   expect(watch.stalls).toBe(3);
   expect(reported).toEqual([
     ["loop-stalled", { lateMs: 300, others: 0 }],
@@ -36,10 +36,10 @@ test("the timer detects a blocked event loop", async () => {
     fatal: () => undefined,
   });
   onTestFinished(() => watch.stop());
-  await new Promise((resolve) => setTimeout(resolve, 60));
+  await new Promise((resolve) => setTimeout(resolve, 110));
   const fromMs = performance.now();
-  while (performance.now() - fromMs < 400);
-  await new Promise((resolve) => setTimeout(resolve, 60));
+  while (performance.now() - fromMs < 450);
+  await new Promise((resolve) => setTimeout(resolve, 110));
   expect(watch.stalls).toBeGreaterThanOrEqual(1);
   expect(reported).toContain("loop-stalled");
 });

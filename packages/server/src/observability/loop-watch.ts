@@ -4,7 +4,7 @@ import { FixedHistogram, type BucketCounts } from "./fixed-histogram.ts";
 import { EventThrottle } from "./event-throttle.ts";
 
 /** Each wake-up costs about 0.1 ms of CPU time, so a faster timer would burden an idle member. */
-const EVERY_MS = 50;
+const EVERY_MS = 100;
 /** Event loop delay that counts as a stall: half of the `suspectAfterMs` by which peers judge silence. */
 const STALL_MS = 300;
 

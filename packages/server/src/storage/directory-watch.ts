@@ -27,6 +27,8 @@ const EVERY_MS = 400;
 /** The pause between two passes over the table files, which grows with their number. */
 const TABLES_EVERY_MS = 1_000;
 const MS_PER_TABLE = 2;
+/** A file that has changed within this time could change again without a new timestamp. */
+const SETTLED_MS = 2_000;
 
 /** Enough to hold the header of a segment. */
 const BLOCK_BYTES = 512;
@@ -55,6 +57,8 @@ export class DirectoryWatch {
   readonly #engineInode: bigint;
   /** The latest contents of the small files that a start needs, by their paths. */
   readonly #smallFiles = new Map<string, string>();
+  /** The inode, size and change time that each small file had when it was last read. */
+  readonly #readAs = new Map<string, string>();
   /** The size that each needed segment had at the previous check. A reused one has more than it needs. */
   #segmentSizes = new Map<string, number>();
   #manifest: Manifest;
@@ -132,7 +136,13 @@ export class DirectoryWatch {
   /** Writes back the small files that are missing or empty, and remembers the contents of the others. */
   async #restoreSmallFiles(): Promise<void> {
     for (const [path, known] of this.#smallFiles) {
+      // A read takes four calls in the thread pool, each of which wakes an idle member twice.
+      const found = await ifPresent(stat(path));
+      const isSettled = found !== undefined && found.size > 0 && found.ctimeMs < Date.now() - SETTLED_MS;
+      const stamp = isSettled ? [found.ino, found.size, found.ctimeMs].join() : "";
+      if (isSettled && stamp === this.#readAs.get(path)) continue;
       const text = (await ifPresent(readFile(path, "utf8"))) ?? "";
+      this.#readAs.set(path, stamp);
       if (text !== "") this.#smallFiles.set(path, text);
       // If the whole directory is being removed or has been moved, it must not be created again.
       else if (await this.#hasEngineDir()) {
