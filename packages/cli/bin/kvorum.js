@@ -25,7 +25,7 @@ function bundled(name) {
 async function launch(words) {
   const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
   if (major < 20 || (major === 20 && minor < 19))
-    refuse(`Node.js 20.19 or newer is required (found ${process.versions.node})`);
+    refuse(`Node.js 20.19 or newer is required (found ${process.versions.node}); install Node.js 24`);
   const { existsSync } = await import("node:fs");
   if (!existsSync(`${__dirname}/../dist/bundle/cli.js`))
     refuse("the project has not been built yet; run: npm run build");
