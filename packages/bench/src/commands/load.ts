@@ -1,4 +1,4 @@
-/** `npm run bench -- load` and `compaction`: the runs that the README's chart and the manual show. */
+/** `npm run bench -- load`, `compaction` and `sustained`: the runs that the manual's chart and tables show. */
 import type { Command } from "commander";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { loadChart } from "../report/chart.ts";
@@ -9,12 +9,14 @@ import {
   loadText,
   STORES,
   summaryTable,
+  sustainedText,
   type LoadResults,
 } from "../report/load-results.ts";
 import { readDocument, writeDocument, writeTable } from "../report/page.ts";
 import { runLine } from "../rounds/machine.ts";
 import { runCompaction } from "../scale/compaction.ts";
 import { runLoad, type LoadOptions } from "../scale/load.ts";
+import { runSustained } from "../scale/sustained.ts";
 import { settingsText } from "../systems/cassandra-settings.ts";
 import { deliver, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
@@ -31,6 +33,8 @@ function sizeOf(memoryBytes: number, times: number) {
 const LOAD = { ...sizeOf(1536 * MIB, 3), seconds: 8, rounds: 3 };
 /** The least memory that a kvorum member accepts. */
 const COMPACTION = { ...sizeOf(512 * MIB, 4), seconds: 20, rounds: 1 };
+const SUSTAINED = { ...sizeOf(512 * MIB, 2), seconds: 300, rounds: 1 };
+const SUSTAINED_RATE = 250;
 const QUICK = { keys: 500_000, seconds: 3, rounds: 1 };
 const RESULTS = "docs/benchmark.json";
 /** The baseline throughput of a general-purpose cloud volume, in MB/s. */
@@ -38,6 +42,7 @@ const VOLUME_SPEED = 125;
 
 interface LoadFlags extends CommonFlags {
   readonly keys?: number;
+  readonly rate?: number;
   readonly volumeSpeed?: number;
   readonly write?: true;
 }
@@ -65,6 +70,15 @@ export function addLoad(program: Command): void {
     .option("--volume-speed <n>", `throughput of each volume in MB/s (default: ${VOLUME_SPEED})`, wholeNumber)
     .option("--write", "write the tables of the documents")
     .action((_own: unknown, command: Command) => compaction(command.optsWithGlobals()));
+  program
+    .command("sustained")
+    .description(
+      "measure p99 over five minutes, each member on an emulated cloud volume (needs root; takes 15 minutes)",
+    )
+    .option("--keys <n>", KEYS_HELP, wholeNumber)
+    .option("--rate <n>", `requests per second (default: ${SUSTAINED_RATE})`, wholeNumber)
+    .option("--write", "write the table of the documents")
+    .action((_own: unknown, command: Command) => sustained(command.optsWithGlobals()));
 }
 
 function optionsOf(flags: LoadFlags, full: LoadOptions): LoadFlags & LoadOptions {
@@ -84,6 +98,13 @@ async function compaction(flags: LoadFlags): Promise<void> {
   if (flags.write !== true) return;
   writeTable("compaction", `${runLine(run)}.`);
   writeTable("compaction-p99", compactionSummary(run));
+}
+
+async function sustained(flags: LoadFlags): Promise<void> {
+  const options = { volumeSpeed: VOLUME_SPEED, rate: SUSTAINED_RATE, ...optionsOf(flags, SUSTAINED) };
+  const run = await runSustained(options);
+  deliver(run, sustainedText(run), flags);
+  if (flags.write === true) writeTable("sustained", sustainedText(run));
 }
 
 async function load(flags: LoadFlags): Promise<void> {

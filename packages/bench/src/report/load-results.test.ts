@@ -32,6 +32,7 @@ const store: StoreResults = {
   warmUp: { seconds: 40, cpusUs: [400, 300] },
   curves: [curve("A", [4, 600, 3], [9.9], [12, 5, 13], [8], [1000]), curve("B", [10], [5])],
   hangs: [0, 1, 0].map((failed) => ({ ...hang, failed })),
+  capacity: { perSecond: 3000, perCore: 2000, readKb: 5 },
   overload: null,
 };
 

@@ -17,6 +17,7 @@ export const STORES = {
   merge: "kvorum, merge",
   sessions: "kvorum, sessions",
   cassandra: "Cassandra",
+  floor: "the floor for Node",
 };
 
 /** A measurement at a constant rate. In the percentiles, a failed request counts as `GIVE_UP_MS`. */
@@ -68,6 +69,15 @@ export interface Hang {
   readonly failed: number;
 }
 
+/** Workload A with so many requests in flight that the cores are full. */
+export interface Capacity {
+  readonly perSecond: number;
+  /** The requests for each second of the servers' CPU time. */
+  readonly perCore: number;
+  /** What all servers together read from disks for each request. */
+  readonly readKb: number;
+}
+
 /** What happened to requests at twice the capacity. All counts are per second. */
 export interface Overload {
   readonly capacity: number;
@@ -105,6 +115,7 @@ export interface StoreResults extends BenchRun {
   readonly warmUp: WarmUp;
   readonly curves: readonly Curve[];
   readonly hangs: readonly Hang[];
+  readonly capacity: Capacity;
   readonly overload: Overload | null;
 }
 
@@ -117,6 +128,11 @@ export interface CompactionResults extends LoadMethod, BenchRun {
   /** The throughput of each volume, in MB/s. */
   readonly volumeSpeed: number;
   readonly compactions: readonly Compactions[];
+}
+
+export interface SustainedResults extends Omit<CompactionResults, "compactions"> {
+  /** `newTables` counts the files that the members' flushes and compactions have added. */
+  readonly stores: readonly (Sample & { readonly name: string; readonly newTables: number })[];
 }
 
 export function medianOf<Key extends string>(runs: readonly Record<Key, number>[], key: Key): number {
@@ -152,17 +168,18 @@ function totalText<Key extends string>(runs: readonly Record<Key, number>[], key
   return grouped(runs.reduce((sum, run) => sum + run[key], 0));
 }
 
-/** The highest rate with a single-digit p99, for each store and workload. */
+/** For each store, the highest rate with a single-digit p99 in each workload, and the capacity of a core. */
 export function summaryTable({ stores }: LoadResults): string {
-  const rows = stores.map(({ name, curves }) => [
+  const rows = stores.map(({ name, curves, capacity }) => [
     name,
     ...curves.map((curve) => {
       const rate = singleDigitRate(curve);
       return rate === null ? `below ${grouped(curve.points[0]?.perSecond ?? 0)}` : grouped(rate);
     }),
+    rounded(capacity.perCore),
   ]);
-  const workloads = WORKLOADS.map(({ name, text }) => `Workload ${name} (${text})`);
-  return markdownTable(["Requests per second with a p99 below 10 ms", ...workloads], 1, rows);
+  const workloads = WORKLOADS.map(({ name, text }) => `p99 below 10 ms, ${name} (${text})`);
+  return markdownTable(["Requests per second", ...workloads, "For each core, A"], 1, rows);
 }
 
 function methodText({ keys, valueBytes, memoryBytes, seconds }: LoadMethod): string {
@@ -198,6 +215,14 @@ function curvesTable({ stores }: LoadResults): string {
   return markdownTable(["workload", "store", "requests/s", ...head], 2, rows);
 }
 
+function capacityTable({ stores }: LoadResults): string {
+  const rows = stores.map(({ name, capacity: { perSecond, perCore, readKb } }) => [
+    name,
+    ...[perSecond, perCore, readKb].map(rounded),
+  ]);
+  return markdownTable(["store", "requests/s", "for each core", "kB read from disk/request"], 1, rows);
+}
+
 function hangsTable({ stores }: LoadResults): string {
   const rows = stores
     .filter(({ hangs }) => hangs.length > 0)
@@ -229,6 +254,8 @@ export function loadText(run: LoadResults): string {
     `${methodText(method)} Runs of each measurement: ${method.rounds}. The tables show their median, and the total of their failures.`,
     stores.map(storeText).join("\n"),
     curvesTable(run),
+    "The next table is a single run of workload A that fills the cores.",
+    capacityTable(run),
     `In the next table, one member hangs during workload A at ${grouped(method.rate)} requests per second.`,
     hangsTable(run),
     ...stores.flatMap(overloadText),
@@ -250,6 +277,17 @@ export function compactionText(run: CompactionResults): string {
   );
   const table = markdownTable(["journal", "members forced to compact", ...head], 2, rows);
   return `${runLine(run)}. ${methodText(run)} Volumes of ${run.volumeSpeed} MB/s.\n\n${table}\n`;
+}
+
+export function sustainedText(run: SustainedResults): string {
+  const head = ["store", "p50 ms", "p99 ms", "failed", "CPU µs/request", "new table files"];
+  const rows = run.stores.map(({ name, p50Ms, p99Ms, failed, cpuUs, newTables }) => [
+    name,
+    ...[p50Ms, p99Ms].map(latencyText),
+    ...[failed, cpuUs, newTables].map(grouped),
+  ]);
+  const method = `${methodText(run)} Workload A at ${grouped(run.rate)} requests per second.`;
+  return `${runLine(run)}. ${method}\n\n${markdownTable(head, 1, rows)}\n`;
 }
 
 /** The p99 latencies alone, for the manual. */

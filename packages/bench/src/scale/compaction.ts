@@ -17,11 +17,29 @@ const SPARE_BYTES = 4 * GB;
 /** Room for the default `journalRetentionBytes`. The volume's image is a sparse file. */
 const JOURNAL_VOLUME_BYTES = 10 * GB;
 
+const hooks = new URL("../faults/member-hooks.js", import.meta.url).href;
+
 type Mount = (dir: string, bytes: number) => ReturnType<typeof mountCloudVolume>;
 
-export function runCompaction(
-  options: LoadOptions & { readonly volumeSpeed: number },
-): Promise<CompactionResults> {
+export interface VolumeOptions extends LoadOptions {
+  readonly volumeSpeed: number;
+}
+
+/** Gives each member of a future cluster a volume. Returns a function that slows them to their speed. */
+export async function mountDataVolumes(
+  resources: RunResources,
+  { keys, valueBytes, volumeSpeed }: VolumeOptions,
+): Promise<() => void> {
+  const bytes = 2 * keys * valueBytes + SPARE_BYTES;
+  const throttles: (() => void)[] = [];
+  for (const index of COMPACTING.all)
+    throttles.push(
+      await mountCloudVolume(resources, resources.make(`kvorum-${index + 1}`), bytes, volumeSpeed),
+    );
+  return () => throttles.forEach((throttle) => throttle());
+}
+
+export function runCompaction(options: VolumeOptions): Promise<CompactionResults> {
   const { keys, valueBytes, memoryBytes, seconds, volumeSpeed } = options;
   return RunResources.use(options.dir, async (resources) => {
     const method = {
@@ -32,16 +50,13 @@ export function runCompaction(
       seconds,
       rate: COMPACTION_RATE,
     };
-    const volumeBytes = 2 * keys * valueBytes + SPARE_BYTES;
     const mount: Mount = (dir, bytes) => mountCloudVolume(resources, dir, bytes, volumeSpeed);
-    const throttles: (() => void)[] = [];
-    for (const index of COMPACTING.all)
-      throttles.push(await mount(resources.make(`kvorum-${index + 1}`), volumeBytes));
+    const throttle = await mountDataVolumes(resources, options);
     progress(`loading ${keys} keys`);
-    const cluster = await startPlainKvorum(resources, options);
+    const cluster = await startPlainKvorum(resources, options, { flags: ["--import", hooks] });
     const load = { keys, valueBytes, distribution: "zipfian", mix: "50/50" } as const;
     const stage = new LoadStage(cluster, await DriverProcess.start(resources), load, seconds);
-    for (const throttle of throttles) throttle();
+    throttle();
     await stage.warmUp();
     const shared = { journal: "on the data volume", points: await stage.compactions() };
     await moveJournals(resources, cluster, mount);

@@ -10,7 +10,8 @@ import { until } from "../processes/waiting.ts";
 import { STORES } from "../report/load-results.ts";
 import { ask } from "../systems/ask.ts";
 import { startCassandra } from "../systems/cassandra.ts";
-import type { KvorumCluster } from "../systems/kvorum.ts";
+import { startFloor } from "../systems/floor.ts";
+import type { KvorumCluster, KvorumOptions } from "../systems/kvorum.ts";
 import type { DataSize, System } from "../systems/system.ts";
 import { readRows } from "./fill-engines.ts";
 import { keyOfName } from "./filled-rows.ts";
@@ -23,7 +24,6 @@ export interface LoadStore {
   readonly start: (resources: RunResources, size: DataSize) => Promise<System>;
 }
 
-const hooks = new URL("../faults/member-hooks.js", import.meta.url).href;
 const FIRST_KEY = keyName(0);
 
 export const LOAD_STORES: readonly LoadStore[] = [
@@ -35,10 +35,16 @@ export const LOAD_STORES: readonly LoadStore[] = [
     isSession: true,
     start: (resources, size) => startKvorum(resources, size, "siblings", asSession),
   },
+  { name: STORES.floor, start: startFloor },
 ];
 
-export function startPlainKvorum(resources: RunResources, size: DataSize): Promise<KvorumCluster> {
-  return startKvorum(resources, size, "siblings", asString);
+/** `options` can give the members a hook. */
+export function startPlainKvorum(
+  resources: RunResources,
+  size: DataSize,
+  options: KvorumOptions = {},
+): Promise<KvorumCluster> {
+  return startKvorum(resources, size, "siblings", asString, options);
 }
 
 function randomValue(bytes: number): string {
@@ -66,13 +72,14 @@ async function startKvorum(
   { keys, valueBytes, memoryBytes }: DataSize,
   policy: "siblings" | "merge",
   commandsOf: (bytes: number) => string[][],
+  options: KvorumOptions = {},
 ): Promise<KvorumCluster> {
   const limit = new MemoryLimit(memoryBytes);
   resources.defer(() => limit.remove());
   const stage = await ScaleCluster.start(resources, {
     memoryBytes,
     namespaces: [{ name: "default", policy }],
-    flags: ["--import", hooks],
+    ...options,
     onSpawned: (index, pid) => limit.add(index, pid),
   });
   const { cluster } = stage;

@@ -13,6 +13,7 @@ import {
   medianOf,
   STORES,
   WORKLOADS,
+  type Capacity,
   type CompactionSample,
   type Curve,
   type Hang,
@@ -66,7 +67,9 @@ export async function runLoad(
   const stores: StoreResults[] = [];
   const run = { method: { keys, valueBytes, memoryBytes, seconds, rounds, rate: FIRST_RATE }, stores };
   for (const store of chosen("store", LOAD_STORES, options.only)) {
-    stores.push(await RunResources.use(options.dir, (resources) => measureStore(resources, store, options)));
+    stores.push(
+      await RunResources.use(options.dir, (resources) => measureStore(resources, store, options, stores)),
+    );
     onProgress(run);
   }
   return run;
@@ -76,6 +79,7 @@ async function measureStore(
   resources: RunResources,
   { name, isSession = false, start }: LoadStore,
   options: LoadOptions,
+  earlier: readonly StoreResults[],
 ): Promise<StoreResults> {
   const { keys, valueBytes, seconds, rounds } = options;
   const described = describeRun(resources);
@@ -89,15 +93,23 @@ async function measureStore(
   const curves: Curve[] = [];
   for (const { name: workload, mix } of WORKLOADS) {
     begin(`workload ${workload}`);
-    curves.push({ workload, points: await stage.curve(mix, rounds) });
+    // The floor is measured last, and only at the rates that there is a result for.
+    const points = earlier.flatMap(
+      (store) => store.curves.find((each) => each.workload === workload)?.points ?? [],
+    );
+    const isBounded = name === STORES.floor && points.length > 0;
+    const rateMax = isBounded ? Math.max(...points.map(({ perSecond }) => perSecond)) : Infinity;
+    curves.push({ workload, points: await stage.curve(mix, rounds, rateMax) });
   }
   const hangs: Hang[] = [];
-  while (!isSession && hangs.length < rounds) {
+  while (!isSession && name !== STORES.floor && hangs.length < rounds) {
     begin("a member hangs");
     hangs.push(await stage.hang(FAULTY_MEMBER));
   }
-  const overload = name === STORES.plain ? await stage.overload() : null;
-  return { name, version: system.version, ...described, warmUp, curves, hangs, overload };
+  begin("saturating");
+  const capacity = await stage.capacity();
+  const overload = name === STORES.plain ? await stage.overload(capacity.perSecond) : null;
+  return { name, version: system.version, ...described, warmUp, curves, hangs, capacity, overload };
 }
 
 export class LoadStage {
@@ -139,7 +151,7 @@ export class LoadStage {
   }
 
   /** Each round goes through all rates, so that a slow minute spoils only one run of a point. */
-  async curve(mix: DriverLoad["mix"], rounds: number): Promise<Point[]> {
+  async curve(mix: DriverLoad["mix"], rounds: number, rateMax: number): Promise<Point[]> {
     const runsByRate = new Map<number, Sample[]>();
     let points: Point[] = [];
     for (let round = 1; round <= rounds; round++) {
@@ -149,9 +161,9 @@ export class LoadStage {
         const runs = runsByRate.get(perSecond) ?? [];
         runsByRate.set(perSecond, runs);
         // An earlier round may have ended below this rate.
-        while (runs.length < round) runs.push(await this.#sample(mix, perSecond));
+        while (runs.length < round) runs.push(await this.sample(mix, perSecond));
         points.push({ perSecond, runs });
-        isSaturated = medianOf(runs, "p50Ms") > SATURATED_MS;
+        isSaturated = medianOf(runs, "p50Ms") > SATURATED_MS || perSecond >= rateMax;
       }
     }
     return points;
@@ -184,12 +196,21 @@ export class LoadStage {
     };
   }
 
-  /** Measures the store's capacity, and then sends twice as many requests. */
-  async overload(): Promise<Overload> {
+  /** Saturates the store for long enough to include flushes, and counts the compactions that follow too. */
+  async capacity(): Promise<Capacity> {
     await this.#rest();
+    const meter = this.#meter();
     const { target } = this.#system;
+    const report = await this.#driver.closed(target, this.#load, 3 * this.#seconds, SATURATING, ++this.#seed);
+    await this.#rest();
+    const { cpuUs, readBytes } = meter();
+    const { perSecond, answered } = report;
+    return { perSecond, perCore: (1e6 * answered) / cpuUs, readKb: ratio(readBytes, 1000 * answered) };
+  }
+
+  /** Sends twice as many requests as the store's `capacity`. */
+  async overload(capacity: number): Promise<Overload> {
     const seconds = this.#seconds;
-    const { perSecond: capacity } = await this.#driver.closed(target, this.#load, seconds, SATURATING);
     const mode = { perSecond: 2 * capacity, seconds, timeoutMs: OVERLOAD_TIMEOUT_MS };
     const phase = await this.#measure(this.#load, mode, SHEDDING_SECONDS);
     const rejected = phase.codes["OVERLOADED"] ?? 0;
@@ -209,15 +230,14 @@ export class LoadStage {
     for (const members of Object.values(COMPACTING)) {
       for (const index of members) this.#system.processes[index]?.notify({ kind: "compact" });
       const meter = this.#meter();
-      const sample = await this.#sample("50/50", COMPACTION_RATE);
+      const sample = await this.sample("50/50", COMPACTION_RATE);
       const used = meter();
       samples.push({ ...sample, compactionCores: used.compactionUs / used.elapsedUs });
     }
     return samples;
   }
 
-  async #sample(mix: DriverLoad["mix"], perSecond: number): Promise<Sample> {
-    const seconds = this.#seconds;
+  async sample(mix: DriverLoad["mix"], perSecond: number, seconds = this.#seconds): Promise<Sample> {
     // Reading the totals of all threads would disturb the measured phase, so the usage includes the settling.
     let meter = this.#meter();
     const phase = await this.#measure(
