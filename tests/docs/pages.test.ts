@@ -106,8 +106,9 @@ test("the path to production has fewer than 6,000 words, including code and tabl
 test("the README stays short, and quotes the last benchmark", () => {
   const readme = read("README.md");
   expect(readme.trim().split(/\s+/).length).toBeLessThanOrEqual(1_000);
-  const [, inA] = /^\| kvorum, plain writes +\| +(\S+) \|/m.exec(read("docs/concepts/performance.md")) ?? [];
-  expect(readme).toContain(`below 10 ms at [${inA} requests per second]`);
+  const [, perCore] =
+    /^\| kvorum, plain writes .* (\S+) \|$/m.exec(read("docs/concepts/performance.md")) ?? [];
+  expect(readme).toContain(`a core serves [${perCore} requests per second]`);
 });
 
 test("a command next to the directory of kvorum setup says how to reach the cluster", () => {

@@ -27,7 +27,7 @@ export interface Sample {
   readonly failed: number;
   /** The CPU time of all servers together for each answered request. */
   readonly cpuUs: number;
-  /** The shares of that time that went to a JVM's JIT compilers and garbage collector. 0 for kvorum. */
+  /** The shares of that time that went to JIT compiler threads, and to a JVM's garbage collector. */
   readonly compilerShare: number;
   readonly gcShare: number;
   /** The load driver has one thread, so it limits the rate as this approaches 1. */

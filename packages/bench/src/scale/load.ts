@@ -127,7 +127,7 @@ export class LoadStage {
     this.#seconds = seconds;
   }
 
-  /** Sends load until the CPU time of a request stops falling, and a JVM has little left to compile. */
+  /** Sends load until the CPU time of a request stops falling, and the JIT compilers have little left to do. */
   async warmUp(): Promise<WarmUp> {
     const { outstanding, windowsMax, gainMin, compilerShareMax } = WARM_UP;
     const seconds = 2 * this.#seconds;
@@ -144,7 +144,7 @@ export class LoadStage {
       isWarm = cpuUs > (1 - gainMin) * (cpusUs.at(-1) ?? Infinity) && compilerShare < compilerShareMax;
       cpusUs.push(cpuUs);
       progress(
-        `  ${cpuUs} µs for each of ${report.answered} requests, ${percent(compilerShare)} in a JVM's JIT`,
+        `  ${cpuUs} µs for each of ${report.answered} requests, ${percent(compilerShare)} in compiler threads`,
       );
     }
     return { seconds: seconds * cpusUs.length, cpusUs };
@@ -313,7 +313,7 @@ function usageOf(pids: readonly number[], clientPid: number) {
     clientUs: cpuUsOf([clientPid]),
     cpuUs: cpuUsOf(pids),
     compactionUs: threadsCpuUsOf(pids, /\(rocksdb:low/),
-    compilerUs: threadsCpuUsOf(pids, /\(C[12] Compiler/),
+    compilerUs: threadsCpuUsOf(pids, /\((C[12] Compiler|V8Worker)/),
     gcUs: threadsCpuUsOf(pids, /\((GC|VM) Thread/),
     readBytes: diskBytesOf(pids, "read"),
     writtenBytes: diskBytesOf(pids, "write"),
