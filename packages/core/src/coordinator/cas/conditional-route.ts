@@ -14,6 +14,7 @@ import { type Bytes, EMPTY_BYTES, copyBytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { PROTOCOL_OFFERS } from "../../model/protocol.ts";
 import { QUORUM } from "../../algorithms/quorum/needed.ts";
+import { regionOf } from "../../algorithms/ring/regions.ts";
 import { sameRecord } from "../../algorithms/version/reconcile.ts";
 import type { ConditionalOutcome } from "../../wire/conditional.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
@@ -83,12 +84,15 @@ export class ConditionalRoute {
    * Otherwise empty. Each falls silent now and then, so all are included as long as one can be reached.
    */
   get distantProposers(): readonly MemberId[] {
-    const { self, placement, peers, routing } = this.#deps;
+    const { self, topology, placement, peers, routing } = this.#deps;
     if (routing.impairment === 0 || !placement.spansRegions(this.#asked.request.namespace)) return [];
     const best = routing.leastImpaired(
       this.proposers.filter((id) => id === self || peers.reachable(id) || peers.unsteady.includes(id)),
     );
-    return peers.unsteady.includes(best[0] ?? 0) && best.some((id) => peers.reachable(id)) ? best : [];
+    // This region's members may be no more impaired than the others, but cannot decide without them.
+    const isWayOut = (id: MemberId): boolean =>
+      peers.reachable(id) && regionOf(topology, id) !== topology.region;
+    return peers.unsteady.includes(best[0] ?? 0) && best.some(isWayOut) ? best : [];
   }
 
   takesOffers(member: MemberId): boolean {
