@@ -1,4 +1,4 @@
-/** `npm run bench -- load`, `compaction` and `sustained`: the runs that the manual's chart and tables show. */
+/** `npm run bench -- load`, `compaction` and `sustained`: the runs that the manual shows. */
 import type { Command } from "commander";
 import { BenchFailure, EXIT } from "../processes/failure.ts";
 import { loadChart } from "../report/chart.ts";

@@ -127,7 +127,7 @@ export class LoadStage {
     this.#seconds = seconds;
   }
 
-  /** Sends load until the CPU time of a request stops falling, and the JIT compilers have little left to do. */
+  /** Sends load until the CPU time of a request stops falling, and the JIT compilers are nearly idle. */
   async warmUp(): Promise<WarmUp> {
     const { outstanding, windowsMax, gainMin, compilerShareMax } = WARM_UP;
     const seconds = 2 * this.#seconds;

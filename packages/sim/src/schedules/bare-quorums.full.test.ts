@@ -56,7 +56,7 @@ testPlanted([
   {
     bug: "a replica that was late is still relied on",
     problem: /a write waits|writes rely on/,
-    patches: [patch("coordinator/operation/spares.ts", "this.#reliedOnUntilMs.delete(replica);", "")],
+    patches: [patch("coordinator/operation/spares.ts", "this.#reliedOnUntilMs.delete(replica);", ";")],
     run: syncsHang,
   },
 ]);

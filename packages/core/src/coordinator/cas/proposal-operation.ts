@@ -69,8 +69,6 @@ class Phase {
   isSent: (replica: MemberId) => boolean = () => false;
   /** The acceptors that have not been asked, because the others are a quorum. */
   spares = NO_SPARES;
-  /** True once the spares have been asked because another acceptor was late. */
-  isHedged = false;
   /** True once an acceptor has refused the ballot. */
   isContested = false;
   /** The most specific error that an acceptor has answered. */
@@ -256,13 +254,11 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       ({ isOffer, requester, envelope }) =>
         isOffer && plan.outcomes.find(requester, envelope.id)?.isLeftOut === true,
     );
-    // An acceptor that was late in the prepare phase may have begun to hang.
-    const isForAll = corrupt !== 0 || this.#phase.isHedged;
     this.#enter("accepting");
     const proposal = { ballot, outcomes: plan.outcomes.encode(), record };
     const isSent = (replica: MemberId): boolean =>
       this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal);
-    this.#begin(isSent, isForAll);
+    this.#begin(isSent, corrupt !== 0);
   }
 
   override onAccepted(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
@@ -423,8 +419,10 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
 
   #hedge(): void {
     const { members, poll } = this.#acceptors;
-    this.#phase.isHedged = true;
-    this.#spares?.onLate(members.filter((replica) => poll.isAwaited(replica)));
+    const late = members.filter((replica) => poll.isAwaited(replica));
+    this.#spares?.onLate(late);
+    // An acceptor that is late in the prepare phase would delay the accept phase too.
+    this.deps.spares.accepting.stopRelyingOn(late);
     this.#askSpares();
   }
 

@@ -63,10 +63,12 @@ export class Spares {
   onLate(awaited: readonly MemberId[]): void {
     const { self, probes } = this.#deps;
     this.#delay.onLate();
-    for (const replica of awaited) {
-      this.#reliedOnUntilMs.delete(replica);
-      if (replica !== self) probes.watch(replica);
-    }
+    this.stopRelyingOn(awaited);
+    for (const replica of awaited) if (replica !== self) probes.watch(replica);
+  }
+
+  stopRelyingOn(replicas: readonly MemberId[]): void {
+    for (const replica of replicas) this.#reliedOnUntilMs.delete(replica);
   }
 
   /** The number of replicas that are nearer than `replica`. This member is the nearest of all. */
