@@ -9,7 +9,7 @@ import type { Budget } from "../control/budget.ts";
 import type { DiskHeadroom } from "../control/disk-headroom.ts";
 import type { DiskWatch } from "../control/disk-watch.ts";
 import type { Timers } from "../control/timers.ts";
-import type { CoordinatorDeps, Counters, KeyCounts } from "../coordinator/operation/coordination.ts";
+import type { CoordinatorDeps, Counters } from "../coordinator/operation/coordination.ts";
 import { ReadHedges } from "../control/read-hedges.ts";
 import { HotRequests } from "../coordinator/operation/hot-requests.ts";
 import { Spares } from "../coordinator/operation/spares.ts";
@@ -25,7 +25,7 @@ import type { ConflictLedger } from "../replication/ledger/conflict-ledger.ts";
 import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import type { TimestampIssuer } from "../replication/replica/timestamp-issuer.ts";
 import type { AnyOperation } from "../replication/replica/operation.ts";
-import { KnownRecords, type KnownRecordsDeps } from "../replication/replica/known-records.ts";
+import { KnownRecords } from "../replication/replica/known-records.ts";
 import { Probes } from "../replication/replica/probes.ts";
 import { ScanServer } from "../replication/replica/scan-server.ts";
 import { AcceptorStore } from "../storage/acceptor-store.ts";
@@ -49,8 +49,7 @@ export interface SharedDeps {
   readonly issuer: TimestampIssuer;
   readonly ledger: ConflictLedger;
   readonly counters: Counters;
-  readonly keyCounts: KeyCounts;
-  readonly digestAround: KnownRecordsDeps["digestAround"];
+  readonly hashTrees: Pick<HashTrees, "counts" | "trees">;
   readonly admission: Admission;
   readonly disk: DiskWatch;
   readonly headroom: DiskHeadroom;
@@ -121,10 +120,23 @@ function admissionOf({ admission, disk, mayStore }: SharedDeps): Pick<Coordinati
   };
 }
 
+/** What requests use to choose the replicas that they ask first, and to decide when to ask the others. */
+function replicaChoiceOf(shared: SharedDeps): Pick<Coordination, "probes" | "hedges" | "spares"> {
+  const { self, limits } = shared.deps;
+  const { timers, links, isRecovering, disk } = shared;
+  const probes = new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled });
+  const newSpares = (): Spares => new Spares({ self, timers, peers: links, probes }, limits.readHedgeMs);
+  return {
+    probes,
+    hedges: new ReadHedges(limits.readHedgeMs),
+    spares: { clocking: newSpares(), preparing: newSpares(), accepting: newSpares() },
+  };
+}
+
 export function coordinationOf(shared: SharedDeps): Coordination {
   const { self, topology, limits, storage, random, programs, events, memory, freeDiskBytes } = shared.deps;
   const { timers, clock, links, operations, placement, budget, store, issuer, ledger, counters } = shared;
-  const { admission, disk, headroom, keyCounts, lateMs, isRecovering, mayKeep, lastPurgeClock } = shared;
+  const { admission, disk, headroom, hashTrees, lateMs, isRecovering, mayKeep, lastPurgeClock } = shared;
   const repairer = new CorruptRecordRepair(() => deps);
   const { storable, copyable } = admissionOf(shared);
   const calls = new Calls({ self, topology, limits, timers, clock, operations, peers: links });
@@ -133,8 +145,6 @@ export function coordinationOf(shared: SharedDeps): Coordination {
   const hints = new Hints({ ...shipping, self, events, copyable, records, isRecovering, mayKeep });
   const regions = new RegionBacklog({ ...shipping, events, topology, records, isRecovering });
   const acceptors = acceptorStoreOf(shared);
-  const probes = new Probes({ ...shared, peers: links, isServing: () => !isRecovering() && !disk.isStalled });
-  const newSpares = (): Spares => new Spares({ self, timers, peers: links, probes }, limits.readHedgeMs);
   const deps: CoordinatorDeps = {
     self,
     topology,
@@ -161,12 +171,12 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     peers: links,
     rollbacks: links.rollbacks,
     calls,
-    probes,
+    ...replicaChoiceOf(shared),
     repairer,
     repairs: new ReadRepairs(() => deps),
     budget,
-    keyCounts,
-    scans: new ScanServer(storage, store, limits, keyCounts),
+    keyCounts: hashTrees.counts,
+    scans: new ScanServer(storage, store, limits, hashTrees.counts),
     scanning: { count: 0 },
     ledger,
     hints,
@@ -176,9 +186,7 @@ export function coordinationOf(shared: SharedDeps): Coordination {
     placement,
     operations,
     counters,
-    hedges: new ReadHedges(limits.readHedgeMs),
-    spares: { clocking: newSpares(), preparing: newSpares(), accepting: newSpares() },
-    known: new KnownRecords({ self, peers: links, store, digestAround: shared.digestAround }),
+    known: new KnownRecords({ self, peers: links, store, trees: hashTrees.trees }),
     hotRequests: new HotRequests(timers),
     clusterHash: clusterHashOf(topology),
     lateMs,

@@ -22,8 +22,7 @@ export interface KnownRecordsDeps {
   readonly self: MemberId;
   readonly peers: Peers & Pick<PeerTable, "protocolOf">;
   readonly store: RecordStore;
-  /** See `SlotTrees.digestAround`. */
-  readonly digestAround: (storageKey: Bytes) => Bytes | null;
+  readonly trees: { digestAround(storageKey: Bytes): Bytes | null };
 }
 
 export class KnownRecords {
@@ -35,9 +34,9 @@ export class KnownRecords {
 
   /** Tells `replicas` of the entry's committed record, if that has just come from the disk. */
   share({ key, committed, isFromDisk }: KeyEntry, replicas: readonly MemberId[]): void {
-    const { self, peers, digestAround } = this.#deps;
+    const { self, peers, trees } = this.#deps;
     if (!isFromDisk || committed === null) return;
-    const digest = digestAround(key);
+    const digest = trees.digestAround(key);
     if (digest === null) return;
     for (const replica of replicas) {
       if (replica === self || peers.protocolOf(replica) < PROTOCOL_KNOWN_RECORDS) continue;
@@ -48,9 +47,9 @@ export class KnownRecords {
 
   /** Handles a KNOWN_RECORD message. The bytes are valid only during the call. */
   onKnownRecord(storageKey: Bytes, digest: Bytes, metadata: Bytes): void {
-    const { store, digestAround } = this.#deps;
+    const { store, trees } = this.#deps;
     if (!isValidRecordKey(storageKey) || !isRecordMetadata(metadata)) return;
-    const own = digestAround(storageKey);
+    const own = trees.digestAround(storageKey);
     if (own !== null && bytesEqual(own, digest)) store.remember(storageKey, metadata);
   }
 }
