@@ -7,6 +7,7 @@
  * A round has spares only if each of the other replicas was among the first to answer a recent round. A
  * replica that hangs therefore delays only the rounds that are in flight at that moment.
  */
+import { assert } from "../../base/assert.ts";
 import { HEDGE_MS_MIN, HedgeDelay } from "../../control/hedge-delay.ts";
 import type { Timers } from "../../control/timers.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -38,14 +39,20 @@ export class Spares {
 
   /** The farthest replicas beyond the `needed` ones, or none if the round should ask all at once. */
   among(replicas: readonly MemberId[], needed: number): readonly MemberId[] {
-    const { self, timers, peers } = this.#deps;
+    const { self, timers, peers, probes } = this.#deps;
     const nowMs = timers.nowMs();
+    // The distances are taken once, because a peer can stop counting as slow between two calls.
+    const distancesMs = replicas.map((replica) => (replica === self ? -1 : probes.distanceMs(replica)));
     let spares = NO_SPARES;
-    for (const replica of replicas) {
+    for (const [at, replica] of replicas.entries()) {
       if (replica !== self && !peers.reachable(replica)) return NO_SPARES;
-      if (this.#rankOf(replica, replicas) >= needed) spares = [...spares, replica];
+      if (rankOf(at, replicas, distancesMs) >= needed) spares = [...spares, replica];
       else if (nowMs >= (this.#reliedOnUntilMs.get(replica) ?? 0)) return NO_SPARES;
     }
+    assert(
+      spares.length === 0 || replicas.length - spares.length === needed,
+      "the replicas that are asked first are exactly a quorum",
+    );
     return spares;
   }
 
@@ -70,16 +77,13 @@ export class Spares {
   stopRelyingOn(replicas: readonly MemberId[]): void {
     for (const replica of replicas) this.#reliedOnUntilMs.delete(replica);
   }
+}
 
-  /** The number of replicas that are nearer than `replica`. This member is the nearest of all. */
-  #rankOf(replica: MemberId, replicas: readonly MemberId[]): number {
-    const distanceMs = this.#distanceMs(replica);
-    let rank = 0;
-    for (const other of replicas) if ((this.#distanceMs(other) - distanceMs || other - replica) < 0) rank++;
-    return rank;
-  }
-
-  #distanceMs(replica: MemberId): number {
-    return replica === this.#deps.self ? -1 : this.#deps.probes.distanceMs(replica);
-  }
+/** The number of replicas that are nearer than the one at `at`. Equal distances are ordered by ID. */
+function rankOf(at: number, replicas: readonly MemberId[], distancesMs: readonly number[]): number {
+  const [replica = 0, distanceMs = 0] = [replicas[at], distancesMs[at]];
+  let rank = 0;
+  for (const [otherAt, other] of replicas.entries())
+    if (((distancesMs[otherAt] ?? 0) - distanceMs || other - replica) < 0) rank++;
+  return rank;
 }
