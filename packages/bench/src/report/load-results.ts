@@ -74,7 +74,7 @@ export interface Capacity {
   readonly perSecond: number;
   /** The requests for each second of the servers' CPU time. */
   readonly perCore: number;
-  /** What all servers together read from disks for each request. */
+  /** The kB that all servers together read from disks for each request. */
   readonly readKb: number;
 }
 

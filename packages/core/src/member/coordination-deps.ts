@@ -120,7 +120,7 @@ function admissionOf({ admission, disk, mayStore }: SharedDeps): Pick<Coordinati
   };
 }
 
-/** What requests use to choose the replicas that they ask first, and to decide when to ask the others. */
+/** Builds the probes, hedges and spares, which decide whom a request asks first, and when it asks others. */
 function replicaChoiceOf(shared: SharedDeps): Pick<Coordination, "probes" | "hedges" | "spares"> {
   const { self, limits } = shared.deps;
   const { timers, links, isRecovering, disk } = shared;

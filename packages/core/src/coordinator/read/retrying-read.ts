@@ -172,7 +172,7 @@ export abstract class RetryingRead extends CoordinatorOperation {
     return count;
   }
 
-  /** Whether to ask a further replica for its values: no answer has any, or requested ones are missing. */
+  /** Whether to ask a further replica for its values: all answers lack them, or some are still owed. */
   get #needsValues(): boolean {
     const { answered } = this.quorum;
     if (this.request.metadataOnly) return false;
