@@ -57,6 +57,6 @@ testPlanted([
     bug: "the timeout for a peer that keeps pausing grows without limit",
     problem: /restarted: .* longer/,
     patches: [patch("replication/replica/probes.ts", "this.#areOthersPrompt(peer)", "false")],
-    run: delayProblems("restarted", { members: 5, seed: 3 }),
+    run: delayProblems("restarted", { members: 5 }),
   },
 ]);

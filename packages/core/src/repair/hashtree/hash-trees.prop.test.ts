@@ -1,5 +1,6 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
+import { metadataOf } from "../../algorithms/version/record.ts";
 import { latin1Decode, latin1Encode } from "../../base/utf8.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import { Budget } from "../../control/budget.ts";
@@ -319,6 +320,25 @@ test("a slot that outgrows its leaves is deepened, and stays so after a restart"
     DEPTH_MIN + 1,
     DEPTH_MIN + 1,
   ]);
+});
+
+test("a slot offers no digest for sharing a disk read while it is being streamed", () => {
+  const { hashTrees } = settled();
+  const onLoaded = hashTrees.onLoading([slotOfRecordKey(FIRST_KEY)]);
+  expect(hashTrees.trees.digestAround(FIRST_KEY)).toBeNull();
+  onLoaded();
+  expect(hashTrees.trees.digestAround(FIRST_KEY)).not.toBeNull();
+});
+
+test("a member does not cache a record that it is told of while a slot is being removed", () => {
+  const harness = settled([]);
+  const metadata = metadataOf(over(null, "value"));
+  harness.remove(slotOfRecordKey(FIRST_KEY));
+  harness.store.remember(FIRST_KEY, metadata);
+  expect(harness.store.peek(FIRST_KEY)).toBeNull();
+  harness.settle();
+  harness.store.remember(FIRST_KEY, metadata);
+  expect(harness.store.peek(FIRST_KEY)?.committed).toEqual(metadata);
 });
 
 test("checkpoints keep the log short", () => {
