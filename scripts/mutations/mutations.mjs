@@ -16,7 +16,7 @@ import { Visitor, parseSync } from "oxc-parser";
 export const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 export const KINDS = /** @type {const} */ (["condition", "operator", "constant", "sync"]);
 
-const FOLDERS = ["packages/core/src", "packages/server/src"];
+const FOLDERS = ["packages/core/src", "packages/backup/src", "packages/server/src"];
 const FILES = ["restore", "undo", "undoer"].map((name) => `packages/cli/src/transfer/${name}.ts`);
 const EXITS = new Set(["ReturnStatement", "ContinueStatement", "BreakStatement", "ThrowStatement"]);
 const OPPOSITES = new Map(

@@ -44,7 +44,9 @@ const ALLOWED: Readonly<Record<string, RegExp>> = {
 
 test("only reviewed texts mention a step that discards data", () => {
   const paths = [
-    ...["core", "server", "cli", "client", "console"].flatMap((name) => listFiles(`packages/${name}/src`)),
+    ...["core", "backup", "server", "cli", "client", "console"].flatMap((name) =>
+      listFiles(`packages/${name}/src`),
+    ),
     ...listFiles("deploy"),
     ...listFiles("docs/examples"),
   ];

@@ -14,6 +14,7 @@ const packages: Readonly<Record<string, { readonly imports: string[]; readonly f
   layers;
 const names: Readonly<Record<Name, string>> = {
   core: "@kvorum/core",
+  backup: "@kvorum/backup",
   testkit: "@kvorum/testkit",
   server: "@kvorum/server",
   console: "@kvorum/console",
@@ -52,7 +53,7 @@ function outside({ name }: SourceLocation, specifier: string, isTest: boolean): 
     ([, full]) => specifier === full || specifier.startsWith(`${full}/`),
   );
   if (target === undefined)
-    return name === "core" && !isTest ? "core must not import external modules" : null;
+    return ["core", "backup"].includes(name) && !isTest ? `${name} must not import external modules` : null;
   if (target[0] === name) return "a package must import its own files by relative path";
   const allowed = packages[name]?.imports ?? [];
   const isTestkit = target[0] === "testkit" && isTest && name !== "core";

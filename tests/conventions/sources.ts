@@ -33,9 +33,9 @@ export function isTestCode(path: string): boolean {
   return /^tests\/|\/src\/testing\.ts$|\.(test|conformance|fixture)\.ts$/.test(path);
 }
 
-/** Whether a file is non-test code of core, which runs both in production and in the simulator. */
+/** Whether a file is non-test code of core or backup, which run both in production and in the simulator. */
 export function isCore(path: string): boolean {
-  return path.startsWith("packages/core/src/") && isCode(path) && !isTestCode(path);
+  return /^packages\/(core|backup)\/src\//.test(path) && isCode(path) && !isTestCode(path);
 }
 
 export function listCode(): string[] {

@@ -52,9 +52,9 @@ function eventsIn(path: string, text: string): string[] {
   return found;
 }
 
-const sources = [...listFiles("packages/core/src"), ...listFiles("packages/server/src")].filter(
-  (path) => isCode(path) && !isTestCode(path),
-);
+const sources = ["core", "backup", "server"]
+  .flatMap((name) => listFiles(`packages/${name}/src`))
+  .filter((path) => isCode(path) && !isTestCode(path));
 
 it("lists every log event and fatal error code", () => {
   const told = new Set(sources.flatMap((path) => eventsIn(path, read(path))));

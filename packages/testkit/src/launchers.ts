@@ -32,7 +32,10 @@ export const CHECKOUT_LAUNCHER = join(checkout, "packages", "cli", "bin", "kvoru
 
 /** The files and folders that determine the package's contents. The lock file represents `node_modules`. */
 const INPUTS = [
-  ...["core", "server", "cli"].flatMap((name) => [`packages/${name}/dist`, `packages/${name}/package.json`]),
+  ...["core", "backup", "server", "cli"].flatMap((name) => [
+    `packages/${name}/dist`,
+    `packages/${name}/package.json`,
+  ]),
   "packages/cli/bin",
   "scripts/package.mjs",
   "scripts/lib",

@@ -3,6 +3,7 @@
  * and while keys expire, are purged and are recreated. The backup scenario cannot do this: its checkers trace
  * each value to a single write.
  */
+import { LATEST, liveValues, readCatalog, replay } from "@kvorum/backup";
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import {
@@ -31,13 +32,13 @@ function recordsIn(stored: MemoryArchive, region: string | null): Map<string, co
   const wish = {
     namespaces: [1],
     slots: { first: 0, last: core.SLOTS - 1 },
-    instants: [core.LATEST],
+    instants: [LATEST],
     accepts: () => true,
   };
   function* read(): core.Task {
-    const catalog = yield* core.readCatalog(archive);
+    const catalog = yield* readCatalog(archive);
     const concurrency = catalog.streams.filter((stream) => stream.region === (region ?? stream.region));
-    yield* core.replay(archive, { ...catalog, streams: concurrency }, wish, spill, ({ keys }) => {
+    yield* replay(archive, { ...catalog, streams: concurrency }, wish, spill, ({ keys }) => {
       for (const { key, records } of keys)
         found.set(Buffer.from(core.keyOfRecordKey(key)).toString(), records[0] ?? null);
       return atOnce(true);
@@ -58,7 +59,7 @@ test.each([1, 2, 3, 4, 5, 6])("with seed %i, the archive matches the results of 
     for (const key of KEYS) {
       const { context } = cluster.ask(member, `KV.GET ${key}`) as { context: string };
       const record = records.get(key) ?? null;
-      const live = core.liveValues(record, "merge", cluster.wallMs()).toReversed();
+      const live = liveValues(record, "merge", cluster.wallMs()).toReversed();
       expect(core.isTokenOfJoin(context, live), `${key} in ${region ?? "all regions"}`).toBe(true);
       if (region === null && live !== null && core.versionsOf(record).length > 1) withPastLives++;
     }

@@ -1,6 +1,7 @@
 /** Checks the policy, regions and deciding regions that a restore gives to a namespace with global keys. */
+import { Omissions, type TargetAdmin } from "@kvorum/backup";
 import * as core from "@kvorum/core";
-import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
+import { type CoreCode, backupOf } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import { EU, Regions } from "./regions.fixture.ts";
@@ -23,7 +24,7 @@ function rebuilding({ policy = "siblings", regions, deciders, isAutomatic }: Arc
     const api = c.sim.member(EU).process?.api;
     core.assert(api !== undefined && api !== null, "the cluster has formed");
     const atOnce = <Value>(value: Value) => code.wait<Value>((resume) => resume(value));
-    const admin: core.TargetAdmin = {
+    const admin: TargetAdmin = {
       topology: () => atOnce(api.topology),
       create: () => atOnce(c.check("the namespace", "missing", "there")),
       change(_name, request) {
@@ -53,8 +54,8 @@ function rebuilding({ policy = "siblings", regions, deciders, isAutomatic }: Arc
         clusterRegions: namesOf("123"),
       },
     };
-    const omissions = new code.Omissions();
-    const rebuild = new code.Rebuild({
+    const omissions = new Omissions();
+    const rebuild = new (backupOf(code).Rebuild)({
       admin,
       region: "region-1",
       sources: [source],

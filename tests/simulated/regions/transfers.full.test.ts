@@ -1,4 +1,5 @@
 /** Checks how an undo, and the writer of imports and restores, treat plain and global keys. */
+import { Omissions } from "@kvorum/backup";
 import * as core from "@kvorum/core";
 import { describe, expect, test } from "vitest";
 import { type Reply, type Words, failureOf } from "../../../packages/cli/src/client/connection.ts";
@@ -84,7 +85,7 @@ describe.each([
         firstPolicy: policy,
         link: linkTo(c, intercept),
       };
-      const omissions = new core.Omissions();
+      const omissions = new Omissions();
       const undoer = new Undoer([source], true, omissions);
       const storageKey = core.recordKey(core.slotOf(Buffer.from(key)), 1, Buffer.from(key));
       await undoer.take([{ key: storageKey, records: [before, after, after] }]);
@@ -164,7 +165,7 @@ describe.each([
   test("imported keys are plain unless a global value is overwritten, and an isolated region names that key", async () => {
     const c = (cluster ??= new Regions(core, { policy, regions }));
     const write = async (states: Record<string, string[]>): Promise<void> => {
-      const writer = new KeyWriter(linkTo(c), { name: "default", policy }, new core.Omissions());
+      const writer = new KeyWriter(linkTo(c), { name: "default", policy }, new Omissions());
       const valueOf = (text: string) => ({ type: "string", value: Buffer.from(text), expiryMs: 0 }) as const;
       await writer.add(
         Object.entries(states).map(([key, texts]) => ({ key: Buffer.from(key), values: texts.map(valueOf) })),

@@ -187,9 +187,7 @@ testPlanted([
   { bug: "a move hides the write", patches: [NEVER_COMPLETED], run: moved, problem: /GET lock/ },
   {
     bug: "a snapshot does not wait for the write",
-    patches: [
-      patch("backup/changes/export-page.ts", "if (page === null || !awaited", "if (true || !awaited"),
-    ],
+    patches: [patch("changes/export-page.ts", "if (page === null || !awaited", "if (true || !awaited")],
     run: snapshot,
     problem: /the snapshot/,
   },

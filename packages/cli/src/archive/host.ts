@@ -3,14 +3,8 @@ import { randomInt, randomUUID } from "node:crypto";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import {
-  type BackedUpRegion,
-  type BackupHost,
-  type Spill,
-  type SpillFile,
-  type Task,
-  wait,
-} from "@kvorum/core";
+import type { BackedUpRegion, BackupHost, Spill, SpillFile } from "@kvorum/backup";
+import { type Task, wait } from "@kvorum/core";
 import { CALL_MS, type RegionLink } from "../client/region-link.ts";
 import { awaited, plainBytes } from "../client/tasks.ts";
 import { errorMessageOf, refusal } from "../shell/failure.ts";

@@ -2,7 +2,7 @@
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { readCatalog } from "@kvorum/core";
+import { readCatalog } from "@kvorum/backup";
 import { generateX25519Identity } from "age-encryption";
 import { expect, onTestFinished, test } from "vitest";
 import { promised } from "../client/tasks.ts";

@@ -1,17 +1,14 @@
 /** Connects core's choice of what to restore with the options and the advice of the command line. */
 import {
   type BackupCatalog,
-  type RestoreSelection,
-  type FollowedNamespace,
   type Omissions,
   type Period,
-  ALL_SLOTS,
-  type SlotRange,
-  TaskError,
+  type RestoreSelection,
   choose,
   namespacesNamed,
   namespacesOf,
-} from "@kvorum/core";
+} from "@kvorum/backup";
+import { ALL_SLOTS, type FollowedNamespace, type SlotRange, TaskError } from "@kvorum/core";
 import { exactText } from "../output/printable.ts";
 import { usage, refusal } from "../shell/failure.ts";
 

@@ -4,8 +4,8 @@
  * scaled down with them, so that as many temporary files are created and merged as at full size.
  */
 import { readdirSync } from "node:fs";
+import { ALL_SLOTS, wait } from "@kvorum/core";
 import {
-  ALL_SLOTS,
   type BackupCatalog,
   LATEST,
   Omissions,
@@ -17,9 +17,8 @@ import {
   runRestoreTest,
   slotsOfWorker,
   streamsIn,
-  wait,
-} from "@kvorum/core";
-import { HugeArchive } from "@kvorum/core/testing";
+} from "@kvorum/backup";
+import { HugeArchive } from "@kvorum/backup/testing";
 import { expect, test } from "vitest";
 import { promised } from "../client/tasks.ts";
 import { hostOf, withSpill } from "./host.ts";

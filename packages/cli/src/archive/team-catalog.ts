@@ -7,7 +7,7 @@ import {
   listStreams,
   shareOf,
   streamsIn,
-} from "@kvorum/core";
+} from "@kvorum/backup";
 import { promised } from "../client/tasks.ts";
 import type { OpenArchive } from "./open-archive.ts";
 

@@ -4,7 +4,8 @@
  * credentials, and then executes the parent's calls.
  */
 import { type ChildProcess, fork } from "node:child_process";
-import { type Share, WHOLE, workersOn, workersText } from "@kvorum/core";
+import { type Share, WHOLE, workersText } from "@kvorum/core";
+import { workersOn } from "@kvorum/backup";
 import { EXIT, Failure, errorMessageOf, usage } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 

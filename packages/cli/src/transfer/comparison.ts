@@ -2,7 +2,8 @@
  * Compares keys in Redis with those in a namespace, and repairs the differences. An import copies, follows
  * and verifies with this one operation (design/backup.md#imports).
  */
-import { Omissions, assert } from "@kvorum/core";
+import { Omissions } from "@kvorum/backup";
+import { assert } from "@kvorum/core";
 import type { RegionLink } from "../client/region-link.ts";
 import type { Progress } from "../output/progress.ts";
 import type { ChangedKeys } from "./changed-keys.ts";

@@ -1,5 +1,5 @@
 /** Prints a transfer's result and omissions, and derives the exit code (design/backup.md#completeness). */
-import type { Omissions } from "@kvorum/core";
+import type { Omissions } from "@kvorum/backup";
 import { bufferOf } from "../client/tasks.ts";
 import { jsonKey, shownBytes } from "../output/printable.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";

@@ -1,22 +1,18 @@
 /** `kvorum export`, and `kvorum import` of what it has written. */
 import { open } from "node:fs/promises";
 import {
+  ALL_SLOTS,
   type ExportPage,
-  LOST_SIBLINGS,
-  Omissions,
-  UNDECODABLE,
-  isDecodable,
+  POLICIES,
   SLOTS,
   bucketStart,
-  hasPrefix,
+  isDecodable,
   keyOfRecordKey,
-  liveValues,
   lagWarnings,
-  writersOf,
   slotOfRecordKey,
-  ALL_SLOTS,
-  POLICIES,
+  writersOf,
 } from "@kvorum/core";
+import { LOST_SIBLINGS, Omissions, UNDECODABLE, hasPrefix, liveValues } from "@kvorum/backup";
 import type { RegionLink } from "../client/region-link.ts";
 import { bufferOf } from "../client/tasks.ts";
 import { type ConfirmationOptions, confirm } from "../client/confirmation.ts";

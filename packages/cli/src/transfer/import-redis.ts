@@ -4,7 +4,7 @@
  * sides, which `--compare` runs alone (design/backup.md#imports).
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { Omissions } from "@kvorum/core";
+import { Omissions } from "@kvorum/backup";
 import type { RegionLink } from "../client/region-link.ts";
 import { StopSignal } from "../shell/stop-signal.ts";
 import { keyCount } from "../output/key-count.ts";

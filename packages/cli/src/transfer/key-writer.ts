@@ -1,14 +1,6 @@
 /** Writes many keys to a cluster, pipelined and spread over its members, and retries transient failures. */
-import {
-  LOST_SIBLINGS,
-  type Omissions,
-  type ValueType,
-  type Version,
-  slotOf,
-  storableValues,
-  POLICIES,
-  type ConflictPolicy,
-} from "@kvorum/core";
+import { LOST_SIBLINGS, type Omissions, storableValues } from "@kvorum/backup";
+import { type ConflictPolicy, POLICIES, type ValueType, type Version, slotOf } from "@kvorum/core";
 import type { Connection, Reply, Words } from "../client/connection.ts";
 import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";

@@ -1,5 +1,5 @@
 /** `kvorum backup lost`: exports the keys with writes that only a lost region had. */
-import { Omissions, discardedKeys } from "@kvorum/core";
+import { Omissions, discardedKeys } from "@kvorum/backup";
 import { withSpill } from "../archive/host.ts";
 import { readableCatalog } from "../archive/inspect-archive.ts";
 import type { OpenArchive } from "../archive/open-archive.ts";

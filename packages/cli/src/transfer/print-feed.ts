@@ -5,7 +5,7 @@
  */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { FailureReasons } from "@kvorum/core";
+import { FailureReasons } from "@kvorum/backup";
 import type { Connection, Words } from "../client/connection.ts";
 import { unreadChanges } from "../client/previews.ts";
 import { CALL_MS, type RegionLink, isTransient } from "../client/region-link.ts";

@@ -1,4 +1,4 @@
-import { Omissions } from "@kvorum/core";
+import { Omissions } from "@kvorum/backup";
 import { type Account, newAccount, readAccounts } from "@kvorum/server/accounts";
 import { expect, test } from "vitest";
 import type { RegionLink } from "../client/region-link.ts";

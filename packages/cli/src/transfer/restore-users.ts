@@ -1,5 +1,5 @@
 /** Restores the users of an archive, without undoing revocations that came after the chosen time. */
-import { type BackupCatalog, LATEST, type Omissions, usersAt } from "@kvorum/core";
+import { type BackupCatalog, LATEST, type Omissions, usersAt } from "@kvorum/backup";
 import { type Account, accountsText, readAccounts } from "@kvorum/server/accounts";
 import type { OpenArchive } from "../archive/open-archive.ts";
 import { CALL_MS, type RegionLink } from "../client/region-link.ts";

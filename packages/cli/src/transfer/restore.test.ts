@@ -1,9 +1,18 @@
 /** Tests `kvorum restore` with `--at` and with `--undo`, against a cluster and an archive in memory. */
 import { syncBuiltinESMExports } from "node:module";
 import timers from "node:timers/promises";
-import { type Archive, type ExportRequest, type Version, dotText, recordKey, slotOf } from "@kvorum/core";
-import { contextWith, encodeRecord, versionsOf } from "@kvorum/core";
-import { archiveOf, written } from "@kvorum/core/testing";
+import type { Archive } from "@kvorum/backup";
+import {
+  type ExportRequest,
+  type Version,
+  contextWith,
+  dotText,
+  encodeRecord,
+  recordKey,
+  slotOf,
+  versionsOf,
+} from "@kvorum/core";
+import { archiveOf, written } from "@kvorum/backup/testing";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { OpenArchive } from "../archive/open-archive.ts";
 import type { Words } from "../client/connection.ts";

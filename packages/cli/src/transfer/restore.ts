@@ -1,33 +1,28 @@
 /** `kvorum restore --at`: runs core's restore against a cluster, and then adds the archive's users. */
 import { setTimeout as sleep } from "node:timers/promises";
 import {
-  type NamespaceChange,
-  Rebuild,
-  type RebuildDeps,
-  type TargetAdmin,
-  LATEST,
-  Omissions,
-  Restore,
-  type RestoreTarget,
-  type SlotRange,
   type FoundKey,
+  LATEST,
   type LeadDeps,
   Machines,
+  type NamespaceChange,
+  Omissions,
+  Rebuild,
+  type RebuildDeps,
+  Restore,
   type RestoreCounts,
   type RestorePlan,
+  type RestoreTarget,
   type RestoreWorker,
-  type Share,
-  type Task,
-  WHOLE,
+  type TargetAdmin,
   type WriteOrder,
   leadRestore,
   received,
   shardsIn,
   slotsOfWorker,
   targetNamespaces,
-  workersText,
-  ALL_SLOTS,
-} from "@kvorum/core";
+} from "@kvorum/backup";
+import { ALL_SLOTS, type Share, type SlotRange, type Task, WHOLE, workersText } from "@kvorum/core";
 import { durationText } from "@kvorum/server/findings/units";
 import { hostOf, withSpill } from "../archive/host.ts";
 import { listingStep, readCatalogWith } from "../archive/team-catalog.ts";

@@ -6,24 +6,20 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   type BackupCatalog,
-  type FollowedNamespace,
   Omissions,
   type Period,
   type Replayed,
+  catalogOf,
   contains,
   gapsOf,
   groupsOf,
   hasPrefix,
-  holdsForMost,
-  catalogOf,
   received,
-  type Share,
-  slotsOfWorker,
-  regionsWith,
   replay,
   servingRegion,
-  ALL_SLOTS,
-} from "@kvorum/core";
+  slotsOfWorker,
+} from "@kvorum/backup";
+import { ALL_SLOTS, type FollowedNamespace, type Share, holdsForMost, regionsWith } from "@kvorum/core";
 import { withSpill } from "../archive/host.ts";
 import { type OpenArchive, mustBeReadable, mustMatchCluster } from "../archive/open-archive.ts";
 import { periodText, choiceOf } from "../archive/periods.ts";

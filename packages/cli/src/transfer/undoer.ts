@@ -8,11 +8,7 @@
  */
 import {
   type FollowedNamespace,
-  LOST_SIBLINGS,
-  type Omissions,
   POLICIES,
-  type Replayed,
-  UNDECODABLE,
   type Version,
   contextMaxClock,
   contextOf,
@@ -23,9 +19,15 @@ import {
   msOfHlc,
   namespaceOfRecordKey,
   narrowedToken,
+} from "@kvorum/core";
+import {
+  LOST_SIBLINGS,
+  type Omissions,
+  type Replayed,
+  UNDECODABLE,
   storableValues,
   undoOf,
-} from "@kvorum/core";
+} from "@kvorum/backup";
 import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";

@@ -4,8 +4,8 @@ import { fetchAcceptors } from "../repair/antientropy/acceptor-fetch.ts";
 import { compareRecords } from "../repair/antientropy/range-sync.ts";
 import { childDigests, partitionDigests, slotDigests } from "../repair/antientropy/digest-calls.ts";
 import { askForReport } from "../replication/calls/reports.ts";
-import { readRecords } from "../backup/changes/export-page.ts";
-import { readJournal } from "../backup/changes/journal-call.ts";
+import { readRecords } from "../changes/export-page.ts";
+import { readJournal } from "../changes/journal-call.ts";
 import { listConflicts } from "../coordinator/inspect/conflicts-call.ts";
 import { storeConflict } from "../coordinator/cas/store-conflict.ts";
 import { freeExpired } from "../repair/tombstone-gc/expired-server.ts";
@@ -22,7 +22,7 @@ import { proposeTopology } from "../membership/voting/topology-proposer.ts";
 import { voteOnTopology } from "../membership/voting/voter.ts";
 import { streamRecords } from "../repair/streaming/stream-sender.ts";
 import { pauseWrites } from "../coordinator/write/write-pause.ts";
-import { askForLag } from "../backup/changes/replication-lag.ts";
+import { askForLag } from "../changes/replication-lag.ts";
 import { reportForFailover } from "../repair/hints/rc3-failover.ts";
 
 export const CALLS = [

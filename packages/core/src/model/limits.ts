@@ -199,7 +199,7 @@ export function programBytesMax({ maxValueBytes }: Limits): number {
 /**
  * The longest time, by hybrid clocks, between the first journal entry of a write and its acknowledgment: the
  * longest timeout, and the drift of clocks. It leaves a third of `recordAgeMsMax` for reading a page of a
- * backup snapshot (`backup/changes/export-page.ts`).
+ * backup snapshot (`changes/export-page.ts`).
  */
 export function marginMsOf({ timeoutMsMax, maxClockDriftMs, recordAgeMsMax }: Limits): number {
   return timeoutMsMax + Math.min(maxClockDriftMs, Math.floor(recordAgeMsMax / 3));

@@ -2,8 +2,8 @@
 import { EMPTY_BYTES } from "../base/bytes.ts";
 import { type Task, TaskError, runTask } from "../base/task.ts";
 import { latin1Decode, latin1Encode } from "../base/utf8.ts";
-import type { Changes } from "../backup/changes/changes.ts";
-import { FIRST_POSITION, type JournalCursor, NO_REPORT } from "../backup/changes/journal-call.ts";
+import type { Changes } from "../changes/changes.ts";
+import { FIRST_POSITION, type JournalCursor, NO_REPORT } from "../changes/journal-call.ts";
 import type { MemberId } from "../model/member.ts";
 import { BACKUP_PREFIX } from "../model/topology.ts";
 import { SLOTS, slotOf } from "../algorithms/ring/slot.ts";

@@ -3,8 +3,18 @@
  * lists, the reports in the members' status, and the exit code of a restore must agree, and a time that was
  * restorable must stay so until retention ends it.
  */
-import { type Period, type Prng, SLOTS, WHOLE, localRegion, msOfHlc } from "@kvorum/core";
-import type { CoreCode } from "../environment/core-code.ts";
+import {
+  Omissions,
+  type Period,
+  contains,
+  outside,
+  overlaps,
+  slotsOfWorker,
+  without,
+  workersOn,
+} from "@kvorum/backup";
+import { type Prng, SLOTS, WHOLE, localRegion, msOfHlc } from "@kvorum/core";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { NAMESPACE } from "../workloads/key-bytes.ts";
 import type { RestoreChecker } from "./restored.ts";
@@ -45,9 +55,9 @@ export class RestorableChecker {
   check(restored: RestoreChecker, sinceMs: number, nowMs: number): string[] {
     const code = this.#code;
     const { catalog } = restored.deps();
-    const gaps = code.gapsOf(catalog, EVERYTHING);
-    const periods = code.outside(gaps);
-    const isListed = (ms: number): boolean => periods.some((period) => code.contains(period, ms));
+    const gaps = backupOf(code).gapsOf(catalog, EVERYTHING);
+    const periods = outside(gaps);
+    const isListed = (ms: number): boolean => periods.some((period) => contains(period, ms));
     const firstMs = periods[0]?.fromMs ?? nowMs;
     const instants = [
       ...periods.flatMap(({ fromMs, toMs }) => [fromMs - 1, fromMs, toMs, toMs + 1]),
@@ -56,7 +66,7 @@ export class RestorableChecker {
     // Only later events show that a region was about to be lost, or that the clock was wrong.
     const excused = [
       ...gaps.filter(({ kind }) => kind === "discarded" || kind === "clock"),
-      ...code.outside([{ fromMs: sinceMs, toMs: nowMs }]),
+      ...outside([{ fromMs: sinceMs, toMs: nowMs }]),
     ];
     const promisedMs = this.#promised.at(-1)?.toMs ?? 0;
     const created = gaps.filter(
@@ -65,13 +75,13 @@ export class RestorableChecker {
         namespace.id > this.#lastNamespaceId &&
         fromMs > promisedMs - CREATION_ERROR_MS,
     );
-    const lost = code.without(this.#promised, [...periods, ...excused, ...created]);
+    const lost = without(this.#promised, [...periods, ...excused, ...created]);
     this.#lastNamespaceId = Math.max(
       0,
       ...catalog.streams.map(({ chains }) => chains[0]?.header.coverage.lastNamespaceId ?? 0),
     );
-    this.#promised = code.without(periods, excused);
-    const reportable = [...code.restorablePeriods(catalog, COMMON), ...excused];
+    this.#promised = without(periods, excused);
+    const reportable = [...backupOf(code).restorablePeriods(catalog, COMMON), ...excused];
     // A region that is leaving no longer serves the common data, so only the other regions report on it.
     const isAbsent = (region: string, ms: number): boolean =>
       catalog.streams
@@ -86,13 +96,13 @@ export class RestorableChecker {
       ...lost.map(({ fromMs, toMs }) => `the time from ${fromMs} to ${toMs} is no longer restorable`),
       ...this.#reports()
         .filter(({ region, completeMs }) => !isAbsent(region, completeMs))
-        .filter(({ completeMs }) => !reportable.some((period) => code.contains(period, completeMs)))
+        .filter(({ completeMs }) => !reportable.some((period) => contains(period, completeMs)))
         .map(({ completeMs }) => `the status reports ${completeMs}, which is not restorable`),
       ...this.#sightings
         .filter(({ atMs }) => isListed(atMs))
         .filter(
           ({ atMs, id }) =>
-            !restored.choose(atMs, new code.Omissions())?.namespaces.some((each) => each.id === id),
+            !restored.choose(atMs, new Omissions())?.namespaces.some((each) => each.id === id),
         )
         .map(({ atMs, id }) => `a restore to ${atMs} leaves out namespace ${id} without a warning`),
     ];
@@ -106,21 +116,21 @@ export class RestorableChecker {
   checkCalm(restored: RestoreChecker, sinceMs: number): string[] {
     const code = this.#code;
     const { catalog } = restored.deps();
-    const gapsOfWorkers = code.workersOn(WHOLE, catalog.workers).map((worker) => {
-      const slots = code.slotsOfWorker(worker, EVERYTHING.slots, catalog.shards);
-      const streams = catalog.streams.filter((stream) => code.overlaps(stream.slots, slots));
-      return code.gapsOf({ ...catalog, streams }, { namespace: null, slots });
+    const gapsOfWorkers = workersOn(WHOLE, catalog.workers).map((worker) => {
+      const slots = slotsOfWorker(worker, EVERYTHING.slots, catalog.shards);
+      const streams = catalog.streams.filter((stream) => overlaps(stream.slots, slots));
+      return backupOf(code).gapsOf({ ...catalog, streams }, { namespace: null, slots });
     });
-    const last = code.outside(gapsOfWorkers.flat()).at(-1) ?? { fromMs: 0, toMs: 0 };
+    const last = outside(gapsOfWorkers.flat()).at(-1) ?? { fromMs: 0, toMs: 0 };
     // A worker reports only its latest gap, so an earlier one does not count, even if it overlaps the gap of
     // another worker.
     const reported = gapsOfWorkers.flatMap((gaps) => {
-      const [before, after] = code.outside(gaps).slice(-2);
+      const [before, after] = outside(gaps).slice(-2);
       return before === undefined || after === undefined || after.fromMs < sinceMs
         ? []
         : { fromMs: before.toMs + 1, toMs: after.fromMs - 1 };
     });
-    const [previous, next] = code.outside(reported).slice(-2);
+    const [previous, next] = outside(reported).slice(-2);
     // A gap that retention is about to end may or may not be shown.
     const isAmbiguous = Math.abs(last.fromMs - sinceMs) < REPORT_LAG_MS;
     const expected =

@@ -6,21 +6,19 @@
  * no key may differ.
  */
 import {
-  EMPTY_BYTES,
-  LATEST,
-  type Prng,
   ALL_SLOTS,
-  type Omissions,
-  type RestoreSelection,
+  EMPTY_BYTES,
+  type Prng,
   type Share,
   type Task,
   type Version,
   compareBytes,
   isLiveVersion,
 } from "@kvorum/core";
+import { LATEST, Omissions, type RestoreSelection, slotsOfWorker, workersOn } from "@kvorum/backup";
 import { NAMESPACE, keyBytes, keyText } from "../workloads/key-bytes.ts";
 import { MemoryTarget } from "../workloads/memory-target.ts";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { RestoreTerms, RestoreChecker } from "./restored.ts";
 
 function textOf(versions: readonly Version[] = []): string {
@@ -155,16 +153,16 @@ export class RestoreRuns {
       slots: ALL_SLOTS,
     };
     const start = (machine: Share): Ending => {
-      const shares = code.workersOn(machine, this.#workers);
-      const ending = { code: "WAITING", omissions: new code.Omissions() };
+      const shares = workersOn(machine, this.#workers);
+      const ending = { code: "WAITING", omissions: new Omissions() };
       if (isAbsent && shares.some(({ number }) => number === victim)) return { ...ending, code: "KILLED" };
       const { omissions } = ending;
       const portOf = (dies: boolean) =>
         this.target.port(nowMs, omissions, dies ? killAt : Infinity, () => sleep(random.below(300)));
       const workers = shares.map((worker) => {
-        const slots = code.slotsOfWorker(worker, ALL_SLOTS, plan.archive.shards);
+        const slots = slotsOfWorker(worker, ALL_SLOTS, plan.archive.shards);
         const target = portOf(worker.number === victim);
-        return new code.Restore({
+        return new (backupOf(code).Restore)({
           ...plan,
           slots,
           target,
@@ -176,7 +174,7 @@ export class RestoreRuns {
       });
       const target = portOf(false);
       const host = { nowMs: () => timers.nowMs, sleep, random };
-      const machines = new code.Machines({
+      const machines = new (backupOf(code).Machines)({
         machine,
         workers: this.#workers,
         command: "",
@@ -185,10 +183,13 @@ export class RestoreRuns {
         onWaiting: () => undefined,
       });
       code.runTask(machines.keepAnnouncing(), () => undefined);
-      code.runTask(code.leadRestore({ ...plan, target, omissions, workers, machines }), (outcome) => {
-        ending.code = outcome instanceof code.TaskError ? outcome.code : "OK";
-        machines.end();
-      });
+      code.runTask(
+        backupOf(code).leadRestore({ ...plan, target, omissions, workers, machines }),
+        (outcome) => {
+          ending.code = outcome instanceof code.TaskError ? outcome.code : "OK";
+          machines.end();
+        },
+      );
       return ending;
     };
     const endings = Array.from({ length: this.#machines }, (_, at) =>
@@ -208,7 +209,7 @@ export class RestoreRuns {
 
   run(restored: RestoreChecker, nowMs: number, killAt = Infinity): string[] {
     const code = this.#code;
-    const choice = restored.choose(LATEST, new code.Omissions());
+    const choice = restored.choose(LATEST, new Omissions());
     if (choice === null) return [];
     this.#first ??= restored;
     const endings = this.#execute(restored, choice, nowMs, killAt);
@@ -234,7 +235,7 @@ export class RestoreRuns {
     const named = new Set(omitted.flatMap(({ keys }) => keys.map(({ key }) => keyText(key))));
     const records = restored.recordsAt([LATEST]);
     return [...new Set([...records.keys(), ...this.target.keys.keys()])].flatMap((key) => {
-      const wanted = code.liveValues(
+      const wanted = backupOf(code).liveValues(
         records.get(key)?.[0] ?? null,
         this.#policy,
         Math.max(nowMs, choice.atMs),

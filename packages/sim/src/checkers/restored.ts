@@ -3,26 +3,22 @@
  * before the instant and ends `errorMs` after it.
  */
 import {
-  type ConflictPolicy,
-  type Bytes,
-  type BackupCatalog,
-  type RestoreSelection,
-  LATEST,
-  type Omissions,
-  type Period,
   ALL_SLOTS,
+  type Bytes,
+  type ConflictPolicy,
   type Task,
   keyOfRecordKey,
   typeOf,
   versionsOf,
 } from "@kvorum/core";
+import { type BackupCatalog, LATEST, Omissions, type Period, type RestoreSelection } from "@kvorum/backup";
 import { type History, type Operation, mustReflect } from "../history/history.ts";
 import { type MemoryArchive, memorySpill } from "../workloads/backup-process.ts";
 import { beginOperation } from "../workloads/begin-operation.ts";
 import { NAMESPACE, keyText } from "../workloads/key-bytes.ts";
 import { plainRead } from "../workloads/workload-target.ts";
 import { readValue, typeWrittenBy } from "../workloads/values.ts";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import { RetainedOnDisk } from "./retained-writes.ts";
 import { RequiredWrites } from "./required-writes.ts";
 import { checkReads } from "./quorum-reads.ts";
@@ -52,16 +48,16 @@ export class RestoreChecker {
     this.#archive = archive;
     this.#history = history;
     this.#terms = terms;
-    const catalog = this.#run(code.readCatalog(this.#port));
-    this.#catalog = terms.region === null ? catalog : code.catalogOfRegion(catalog, terms.region);
-    this.periods = code.coveredPeriods(this.#catalog, [NAMESPACE], ALL_SLOTS);
+    const catalog = this.#run(backupOf(code).readCatalog(this.#port));
+    this.#catalog = terms.region === null ? catalog : backupOf(code).catalogOfRegion(catalog, terms.region);
+    this.periods = backupOf(code).coveredPeriods(this.#catalog, [NAMESPACE], ALL_SLOTS);
   }
 
   /** The command's choice for an instant; null if it refuses. */
   choose(instant: number, omissions: Omissions): RestoreSelection | null {
     const request = { namespace: null, slots: ALL_SLOTS, allowsIncomplete: false, timeText: String };
     try {
-      return this.#code.choose(this.#catalog, { ...request, instants: [instant] }, omissions);
+      return backupOf(this.#code).choose(this.#catalog, { ...request, instants: [instant] }, omissions);
     } catch (error) {
       if (error instanceof this.#code.TaskError) return null;
       throw error;
@@ -74,7 +70,7 @@ export class RestoreChecker {
    */
   usersAt(instant: number): string | null {
     try {
-      return this.#run(this.#code.usersAt(this.#port, this.#catalog, instant)).join();
+      return this.#run(backupOf(this.#code).usersAt(this.#port, this.#catalog, instant)).join();
     } catch (error) {
       if (error instanceof this.#code.TaskError) return null;
       throw error;
@@ -83,12 +79,12 @@ export class RestoreChecker {
 
   /** Reads every object, as `kvorum backup verify` does. */
   verify(): void {
-    this.#run(this.#code.checkObjects(this.#port, this.#catalog, "body", () => undefined));
+    this.#run(backupOf(this.#code).checkObjects(this.#port, this.#catalog, "body", () => undefined));
   }
 
   /** Whether a restore to the instant would exit with 0. */
   vouchesFor(instant: number): boolean {
-    const omissions = new this.#code.Omissions();
+    const omissions = new Omissions();
     return this.choose(instant, omissions) !== null && omissions.isEmpty;
   }
 
@@ -151,7 +147,7 @@ export class RestoreChecker {
   checkUndo(fromMs: number, toMs: number, nowMs: number): string[] {
     const { policy, errorMs, isPromised } = this.#terms;
     return [...this.recordsAt([fromMs, toMs, nowMs])].flatMap(([key, records]) => {
-      if (this.#code.undoOf(records, policy, nowMs)?.isChangedSince !== false) return [];
+      if (backupOf(this.#code).undoOf(records, policy, nowMs)?.isChangedSince !== false) return [];
       const read = this.#readOf(0, key, null, { fromMs: nowMs, toMs: nowMs });
       const later = this.#history.operations.filter(
         (write) =>
@@ -169,12 +165,16 @@ export class RestoreChecker {
 
   /** Describes each value of a restored record that has another type than its write gave it. */
   #mistyped(key: string, record: Bytes | null): string[] {
-    return this.#code.liveValues(record, this.#terms.policy, 0).flatMap((version) => {
-      const { writer } = readValue(version.value);
-      const found = typeOf(version);
-      const written = typeWrittenBy(writer, this.#terms.policy);
-      return found === written ? [] : [`restored: ${key} has a ${found}, and #${writer} wrote a ${written}`];
-    });
+    return backupOf(this.#code)
+      .liveValues(record, this.#terms.policy, 0)
+      .flatMap((version) => {
+        const { writer } = readValue(version.value);
+        const found = typeOf(version);
+        const written = typeWrittenBy(writer, this.#terms.policy);
+        return found === written
+          ? []
+          : [`restored: ${key} has a ${found}, and #${writer} wrote a ${written}`];
+      });
   }
 
   /** The dependencies of a replay. Every request completes immediately. */
@@ -187,7 +187,7 @@ export class RestoreChecker {
     const { spill } = this.deps();
     const spec = { namespaces: [namespace], slots: ALL_SLOTS, instants, accepts: () => true };
     this.#run(
-      this.#code.replay(this.#port, this.#catalog, spec, spill, ({ keys }) => {
+      backupOf(this.#code).replay(this.#port, this.#catalog, spec, spill, ({ keys }) => {
         for (const { key, records } of keys) found.set(keyText(keyOfRecordKey(key)), records);
         return this.#atOnce(true);
       }),
@@ -198,7 +198,9 @@ export class RestoreChecker {
   #readOf(id: number, key: string, record: Bytes | null, { fromMs, toMs }: Period): Operation {
     const { policy, errorMs } = this.#terms;
     const spec = plainRead(1, key, Math.floor(this.#history.n / 2) + 1, 0);
-    const values = this.#code.liveValues(record, policy, 0).map(({ value }) => readValue(value).writer);
+    const values = backupOf(this.#code)
+      .liveValues(record, policy, 0)
+      .map(({ value }) => readValue(value).writer);
     const tombstones = versionsOf(record).filter(({ kind }) => kind === "tombstone").length;
     const read = beginOperation(id, spec, this.#usOf(fromMs - errorMs), [toMs]);
     return {

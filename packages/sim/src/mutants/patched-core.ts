@@ -9,7 +9,7 @@ import { type Plugin, build } from "esbuild";
 import type { CoreCode } from "../environment/core-code.ts";
 
 export interface Patch {
-  /** Path relative to core's `src`. */
+  /** Path relative to core's `src`, or `backup/` and a path relative to the backup package's `src`. */
   readonly file: string;
   /**
    * The code to replace. It must occur exactly once, so that an outdated patch fails instead of going
@@ -43,18 +43,21 @@ export function applyPatch(text: string, { file, find, replace }: Patch): string
 export function patchedSources(patches: readonly Patch[]): Map<string, string> {
   const sources = new Map<string, string>();
   for (const patch of patches) {
-    const path = join(SOURCE, patch.file);
+    const path = join(SOURCE, patch.file.replace(/^backup\//, "../../backup/src/"));
     sources.set(path, applyPatch(sources.get(path) ?? readFileSync(path, "utf8"), patch));
   }
   return sources;
 }
 
 export function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
-  return loadPatched<CoreCode>("index.ts", patches);
+  return loadPatched<CoreCode>(
+    `export * from "./index.ts"; export * as backup from "@kvorum/backup";`,
+    patches,
+  );
 }
 
-/** Loads the module `entry`, which is relative to core's `src`, with everything that it imports. */
-export async function loadPatched<Module>(entry: string, patches: readonly Patch[]): Promise<Module> {
+/** Loads a module with everything that it imports. Its relative imports begin at core's `src`. */
+export async function loadPatched<Module>(source: string, patches: readonly Patch[]): Promise<Module> {
   const sources = patchedSources(patches);
   const plugin: Plugin = {
     name: "planted bug",
@@ -65,7 +68,8 @@ export async function loadPatched<Module>(entry: string, patches: readonly Patch
       }),
   };
   const { outputFiles } = await build({
-    entryPoints: [join(SOURCE, entry)],
+    stdin: { contents: source, resolveDir: SOURCE },
+    conditions: ["@kvorum/source"],
     bundle: true,
     globalName: "patched",
     plugins: [plugin],

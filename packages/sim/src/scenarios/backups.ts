@@ -14,8 +14,8 @@
  * In the end the backup must be complete again and pass a restore test, and the feed's copy must equal the
  * cluster.
  */
+import { LATEST } from "@kvorum/backup";
 import {
-  LATEST,
   type MemberId,
   Prng,
   SLOTS,
@@ -33,7 +33,7 @@ import { BackupProcess, MemoryArchive, memorySpill } from "../workloads/backup-p
 import { FeedClient } from "../workloads/feed-client.ts";
 import { ExternalProgram } from "../workloads/remote.ts";
 import { plainRead } from "../workloads/workload-target.ts";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
 import type { SimConfig } from "../environment/config.ts";
 import { infoOf } from "../environment/topology.ts";
@@ -541,7 +541,7 @@ class Scenario {
     const listings = this.#backups.restored().deps().catalog.streams;
     const problems: string[][] = [];
     code.runTask(
-      code.runRestoreTest(
+      backupOf(code).runRestoreTest(
         {
           ...process.depsOf(new ExternalProgram(sim, code)),
           regionName: process.region,

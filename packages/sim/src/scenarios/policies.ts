@@ -6,7 +6,7 @@
  * fifth, the first region has nine members, and writes race while only some of them know of the change.
  */
 import { type MemberId, Prng, type TopologyRequest } from "@kvorum/core";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { DiskCopy } from "../environment/disk.ts";
 import { pick, pickFrom, oneIn, between } from "../environment/draws.ts";
 import { delayNews } from "../faults/late-news.ts";
@@ -173,7 +173,11 @@ class Scenario {
     return () => {
       const records = cluster.restored().recordsAt([atMs]);
       return expected.flatMap((key) => {
-        const values = cluster.code.liveValues(records.get(key.name)?.[0] ?? null, this.#policy, atMs);
+        const values = backupOf(cluster.code).liveValues(
+          records.get(key.name)?.[0] ?? null,
+          this.#policy,
+          atMs,
+        );
         return mismatchOf(key, values.at(-1) ?? null, "the restore");
       });
     };

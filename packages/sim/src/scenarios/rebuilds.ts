@@ -9,7 +9,6 @@
  */
 import {
   CONFLICT_POLICIES,
-  LATEST,
   type MemberId,
   type NamespaceInfo,
   Prng,
@@ -23,8 +22,9 @@ import {
   regionsWith,
   toyChange,
 } from "@kvorum/core";
+import { LATEST, Omissions } from "@kvorum/backup";
 import type { RestoreChecker } from "../checkers/restored.ts";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import { between, oneIn, pick, pickFrom } from "../environment/draws.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";
@@ -342,7 +342,7 @@ class Scenario {
       this.#problems.push(
         `step ${this.#checkpoints.indexOf(checkpoint) + 1}${instant === LATEST ? ", latest" : ""}: ${text}`,
       );
-    const omissions = new code.Omissions();
+    const omissions = new Omissions();
     const choice = restored.choose(instant, omissions);
     if (choice === null || !omissions.isEmpty) {
       if (checkpoint.isHealthy)
@@ -355,14 +355,16 @@ class Scenario {
       const records = restored.recordsAt([instant], id);
       for (const [key, served] of values) {
         const found = versionText(
-          code.liveValues(records.get(key)?.[0] ?? null, policy, checkpoint.atMs).at(-1) ?? null,
+          backupOf(code)
+            .liveValues(records.get(key)?.[0] ?? null, policy, checkpoint.atMs)
+            .at(-1) ?? null,
         );
         if (found !== served)
           report(`the restore has "${found}" for ${key} in ${name}, but the cluster served "${served}"`);
       }
     }
     const scope = { namespace: null, slots: { first: 0, last: SLOTS - 1 } };
-    const periods = code.restorablePeriods(restored.deps().catalog, scope);
+    const periods = backupOf(code).restorablePeriods(restored.deps().catalog, scope);
     if (instant !== LATEST && !periods.some(({ fromMs, toMs }) => fromMs <= instant && instant <= toMs))
       report("a verification does not list a restorable instant");
     return true;
@@ -389,7 +391,7 @@ class Scenario {
     script.form();
     script.sim.pass(2_000);
     const client = new RegionalClient(script.sim, code);
-    const omissions = new code.Omissions();
+    const omissions = new Omissions();
     const choice = restored.choose(atMs, omissions);
     if (choice === null) return;
     for (const changesMax of [between(this.#random, 0, 6), Infinity, 0]) {

@@ -2,10 +2,11 @@
  * Tests each rule for the workers of a backup and of a restore (design/backup.md#workers), with a schedule
  * that fails without the rule.
  */
-import { ALL_SLOTS, LATEST, Prng } from "@kvorum/core";
+import { ALL_SLOTS, Prng } from "@kvorum/core";
+import { LATEST, Omissions } from "@kvorum/backup";
 import { expect } from "vitest";
 import { RestoreRuns } from "../checkers/restore-runs.ts";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { BackupCluster } from "../scenarios/backups.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
@@ -34,7 +35,7 @@ class WorkersFixture extends BackupCluster {
 
   /** A restore to the instant must refuse or warn, and name the workers. */
   mustName(workers: string, instant: number): string[] {
-    const omissions = new this.code.Omissions();
+    const omissions = new Omissions();
     const request = {
       namespace: null,
       slots: ALL_SLOTS,
@@ -43,7 +44,7 @@ class WorkersFixture extends BackupCluster {
       timeText: String,
     };
     try {
-      this.code.choose(this.restored().deps().catalog, request, omissions);
+      backupOf(this.code).choose(this.restored().deps().catalog, request, omissions);
     } catch (error) {
       if (!(error instanceof this.code.TaskError)) throw error;
       omissions.addWarning(error.message);
@@ -132,7 +133,7 @@ testPlanted([
     problem: /the archive has an unnecessary gap/,
     patches: [
       patch(
-        "backup/changes/reader-workers.ts",
+        "changes/reader-workers.ts",
         "Math.min(...this.#workers.map(({ savedCommit",
         "Math.max(...this.#workers.map(({ savedCommit",
       ),
@@ -143,8 +144,8 @@ testPlanted([
     bug: "a shared page has only the slots of the worker that has read it",
     problem: /restored: a read missed an acknowledged write/,
     patches: [
-      patch("backup/changes/journal-server.ts", "slots: ALL_SLOTS", "slots: this.slots"),
-      patch("backup/changes/journal-server.ts", "read(from, slots)", "read(from, (this.slots = slots))"),
+      patch("changes/journal-server.ts", "slots: ALL_SLOTS", "slots: this.slots"),
+      patch("changes/journal-server.ts", "read(from, slots)", "read(from, (this.slots = slots))"),
     ],
     run: sharedPages,
   },

@@ -4,6 +4,7 @@
  */
 import type { Limits, MemberId } from "@kvorum/core";
 import { expect } from "vitest";
+import { Omissions } from "@kvorum/backup";
 import { patch } from "../mutants/mutant.ts";
 import { BackupCluster } from "../scenarios/backups.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
@@ -319,8 +320,8 @@ function oldStateLast(code: CoreCode): readonly string[] {
 
 const FOLLOWER = "backup/log-follower.ts";
 const REPLAY = "backup/replay.ts";
-const EXPORT = "backup/changes/export-page.ts";
-const FEED = "backup/changes/feed-reader.ts";
+const EXPORT = "changes/export-page.ts";
+const FEED = "changes/feed-reader.ts";
 
 function deleteNamespace(code: CoreCode): readonly string[] {
   const scene = new BackupFixture(code).backUp();
@@ -352,7 +353,7 @@ function unseenNamespace(code: CoreCode): readonly string[] {
   scene.put();
   api?.changeMembers({ kind: "delete", namespace: 2 }, 1_000, () => undefined);
   scene.put();
-  const omissions = new code.Omissions();
+  const omissions = new Omissions();
   scene.backUp().restored().choose(nowMs, omissions);
   return omissions.warnings.join().includes("namespace carts was skipped")
     ? []
@@ -390,7 +391,7 @@ function copiedCluster(code: CoreCode): readonly string[] {
   return [...scene.archive.objects.keys()].join() === before ? [] : ["the copy has written to the archive"];
 }
 
-const IDENTITY = "backup/changes/journal-identity.ts";
+const IDENTITY = "changes/journal-identity.ts";
 
 testPlanted([
   {
@@ -408,7 +409,7 @@ testPlanted([
   {
     bug: "a backup knows only the namespaces that it has seen",
     problem: /the namespace is not named/,
-    patches: [patch("backup/changes/coverage.ts", ", ...this.#unseenNamespaces(topology)", "")],
+    patches: [patch("changes/coverage.ts", ", ...this.#unseenNamespaces(topology)", "")],
     run: unseenNamespace,
   },
   {
@@ -450,7 +451,7 @@ testPlanted([
   {
     bug: "the backup counts as complete while two journals are unread",
     problem: /restored: a read missed an acknowledged write/,
-    patches: [patch("backup/changes/gaps.ts", "open.slice(0, at)", "[]")],
+    patches: [patch("changes/gaps.ts", "open.slice(0, at)", "[]")],
     run: twoJournalsLate,
   },
   {
@@ -582,11 +583,7 @@ testPlanted([
     bug: "a feed returns the journals' records",
     problem: /the feed went back: key had \[2\], then \[1\]/,
     patches: [
-      patch(
-        "backup/changes/journal-server.ts",
-        "storageKey, EMPTY_BYTES",
-        "storageKey, record ?? EMPTY_BYTES",
-      ),
+      patch("changes/journal-server.ts", "storageKey, EMPTY_BYTES", "storageKey, record ?? EMPTY_BYTES"),
       patch(FEED, "{ isLiveVersion }", "{ isLiveVersion, versionsOf }"),
       patch(FEED, "const { storageKey } of", "const { storageKey, record } of"),
       patch(

@@ -79,8 +79,8 @@ testPlanted([
     bug: "a backup starts as slowly as a move",
     problem: /the first 10 MB took/,
     patches: [
-      patch("backup/changes/export-page.ts", 'budget.request("exchange"', 'budget.request("moves"'),
-      patch("backup/changes/export-page.ts", 'budget.charge("exchange"', 'budget.charge("moves"'),
+      patch("changes/export-page.ts", 'budget.request("exchange"', 'budget.request("moves"'),
+      patch("changes/export-page.ts", 'budget.charge("exchange"', 'budget.charge("moves"'),
     ],
     run: backup,
   },

@@ -2,7 +2,8 @@
  * Tests each rule by which a backup accounts for all regions (design/backup.md#other-regions), with a seed or
  * a schedule that fails without the rule.
  */
-import { LATEST, type MemberId } from "@kvorum/core";
+import { LATEST } from "@kvorum/backup";
+import type { MemberId } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { BackupCluster } from "../scenarios/backups.ts";
@@ -184,7 +185,7 @@ testPlanted([
   {
     bug: "a region without a backup needs no confirmation",
     problem: /but the cluster served/,
-    patches: [patch("backup/changes/replication-lag.ts", "unread.length < quorum", "true")],
+    patches: [patch("changes/replication-lag.ts", "unread.length < quorum", "true")],
     run: SOME_BACKUPS,
   },
   {
@@ -202,7 +203,7 @@ testPlanted([
   {
     bug: "the last surviving member withholds its journal",
     problem: /the write is missing/,
-    patches: [patch("backup/changes/journal-server.ts", "#hasMetPeer ||=", "#hasMetPeer =")],
+    patches: [patch("changes/journal-server.ts", "#hasMetPeer ||=", "#hasMetPeer =")],
     run: lastSurvivor,
   },
   {
@@ -226,7 +227,7 @@ testPlanted([
   {
     bug: "the backlog of a dead member is ignored after a partition",
     problem: /would exit with 0/,
-    patches: [patch("backup/changes/replication-lag.ts", "lags.length === own.length", "true")],
+    patches: [patch("changes/replication-lag.ts", "lags.length === own.length", "true")],
     run: deadRemoteMember,
   },
   {
@@ -238,7 +239,7 @@ testPlanted([
   {
     bug: "a feed ignores the other regions",
     problem: /the feed is reported as complete/,
-    patches: [patch("backup/changes/feed-reader.ts", "readMs, ...confirmed", "readMs")],
+    patches: [patch("changes/feed-reader.ts", "readMs, ...confirmed", "readMs")],
     run: feedDuringPartition,
   },
 ]);

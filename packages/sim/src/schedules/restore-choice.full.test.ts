@@ -2,7 +2,8 @@
  * Tests each rule for how a restore selects data, resumes and reports (design/backup.md#restoring), with a
  * schedule that fails without the rule.
  */
-import { LATEST, type MemberId, Prng } from "@kvorum/core";
+import { LATEST, Omissions } from "@kvorum/backup";
+import { type MemberId, Prng } from "@kvorum/core";
 import { expect } from "vitest";
 import { RestoreRuns } from "../checkers/restore-runs.ts";
 import { patch } from "../mutants/mutant.ts";
@@ -135,7 +136,7 @@ function abandonedFork(code: CoreCode): readonly string[] {
   scene.put(1, "key");
   const names = scene
     .restored()
-    .choose(LATEST, new code.Omissions())
+    .choose(LATEST, new Omissions())
     ?.namespaces.map(({ name }) => name);
   return [
     ...scene.mustRestoreLatest(),

@@ -176,7 +176,7 @@ test("the planted bugs apply to the current source of core", () => {
 
 if (IS_NIGHTLY)
   test.for(BUGS)("planted: %s", async ([, problem, ...patches]) => {
-    const entry = "fixtures/repair/interleavings.fixture.ts";
+    const entry = `export * from "./fixtures/repair/interleavings.fixture.ts";`;
     const planted = await loadPatched<{ streamingProblems: typeof streamingProblems }>(entry, patches);
     const seeds = Array.from({ length: SEEDS }, (_, seed) => seed);
     expect(seeds.some((seed) => planted.streamingProblems(seed).some((text) => problem.test(text)))).toBe(

@@ -5,6 +5,13 @@ import {
   type Backup,
   type BackupCatalog,
   type BackupHost,
+  type Spill,
+  type SpillFile,
+  slotsOfWorker,
+  workersOn,
+} from "@kvorum/backup";
+import {
+  ALL_SLOTS,
   type Bytes,
   type JournalOrigin,
   type JournalPage,
@@ -12,10 +19,7 @@ import {
   type MemberId,
   type OutcomeCode,
   Prng,
-  ALL_SLOTS,
   type Share,
-  type Spill,
-  type SpillFile,
   type Task,
   WHOLE,
   copyBytes,
@@ -24,7 +28,7 @@ import {
   topologyText,
   unknownAddresses,
 } from "@kvorum/core";
-import type { CoreCode } from "../environment/core-code.ts";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { ExternalProgram } from "./remote.ts";
 import { infoOf } from "../environment/topology.ts";
@@ -152,7 +156,7 @@ export class BackupProcess {
   }
 
   get #shares(): Share[] {
-    return this.#code.workersOn(WHOLE, this.#archive.workers);
+    return workersOn(WHOLE, this.#archive.workers);
   }
 
   /** Starts the workers that are not running, unless the archive is down. */
@@ -164,19 +168,20 @@ export class BackupProcess {
     const listings: BackupCatalog[] = [];
     const archive = this.#archive.port(() => this.#code.wait((resume) => resume()));
     this.#code.runTask(
-      this.#code.readCatalog(archive),
+      backupOf(this.#code).readCatalog(archive),
       (outcome) => outcome instanceof Error || listings.push(outcome),
     );
-    const [current] = listings.map((catalog) => this.#code.retentionOf(catalog));
+    const [current] = listings.map((catalog) => backupOf(this.#code).retentionOf(catalog));
     if (current === undefined) return;
     for (const worker of due) {
       const remote = new ExternalProgram(this.#sim, this.#code);
-      const backup = new this.#code.Backup({
+      const backup = new (backupOf(this.#code).Backup)({
         ...this.depsOf(remote),
-        stream: { region: this.region, slots: this.#code.slotsOfWorker(worker, ALL_SLOTS, archive.shards) },
+        stream: { region: this.region, slots: slotsOfWorker(worker, ALL_SLOTS, archive.shards) },
         worker,
         reader: "backup:simulated",
-        retention: this.keepMs === null ? current : this.#code.changedRetention(current, this.keepMs),
+        retention:
+          this.keepMs === null ? current : backupOf(this.#code).changedRetention(current, this.keepMs),
         everyMs: this.everyMs,
       });
       this.#workers.set(worker.number, { remote, backup });

@@ -5,11 +5,7 @@
 import {
   type Bytes,
   EMPTY_BYTES,
-  type Omissions,
   type Prng,
-  type LeadDeps,
-  type RestoredKey,
-  type TargetNamespace,
   type Task,
   type Version,
   compareBytes,
@@ -19,6 +15,7 @@ import {
   slotOf,
   slotOfRecordKey,
 } from "@kvorum/core";
+import type { LeadDeps, Omissions, RestoredKey, TargetNamespace } from "@kvorum/backup";
 import type { CoreCode } from "../environment/core-code.ts";
 import { keyBytes, keyText } from "./key-bytes.ts";
 

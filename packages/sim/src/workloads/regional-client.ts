@@ -3,26 +3,23 @@
  * `kvorum restore`.
  */
 import {
+  ALL_SLOTS,
   type Bytes,
   EMPTY_BYTES,
   type MemberApi,
-  type Omissions,
   type OutcomeCode,
   QUORUM,
-  type RestoreSelection,
-  type RestoreTarget,
-  ALL_SLOTS,
-  type TargetAdmin,
   type Task,
   isActive,
 } from "@kvorum/core";
-import type { CoreCode } from "../environment/core-code.ts";
+import type { Omissions, RestoreSelection, RestoreTarget, TargetAdmin } from "@kvorum/backup";
+import { type CoreCode, backupOf } from "../environment/core-code.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { keyText } from "./key-bytes.ts";
 import { ExternalProgram } from "./remote.ts";
 
 type RestoreSource = Pick<
-  ConstructorParameters<CoreCode["Restore"]>[0],
+  ConstructorParameters<ReturnType<typeof backupOf>["Restore"]>[0],
   "archive" | "catalog" | "spill" | "instant"
 > & { readonly choice: RestoreSelection; readonly omissions: Omissions };
 
@@ -123,7 +120,7 @@ export class RegionalClient {
    * Restores everything through `region`. After `changesMax` changes of namespaces, the command is killed.
    */
   *restore(region: string, source: RestoreSource, changesMax = Infinity): Task {
-    const { Rebuild, Restore, leadRestore, targetNamespaces } = this.#code;
+    const { Rebuild, Restore, leadRestore, targetNamespaces } = backupOf(this.#code);
     const { choice, omissions } = source;
     const admin = this.#adminOf(region, changesMax);
     const rebuild = new Rebuild({

@@ -6,7 +6,7 @@
 import { basename, dirname } from "node:path";
 import { inflateRawSync } from "node:zlib";
 import { decode, readJournal } from "@kvorum/core";
-import { chunkHeader } from "../../../../packages/core/src/backup/archive.ts";
+import { chunkHeader } from "../../../../packages/backup/src/archive.ts";
 import { FRAME_HEADER_BYTES, FrameHeader } from "../../../../packages/core/src/wire/frame.ts";
 import { MESSAGE_HEADER_BYTES } from "../../../../packages/core/src/wire/message.ts";
 import * as messages from "../../../../packages/core/src/wire/data-messages.ts";

@@ -2,10 +2,10 @@
 import { deflateRawSync } from "node:zlib";
 import { NO_REPORT, WHOLE, encode, readJournal } from "@kvorum/core";
 import { describe, expect, test } from "vitest";
-import { chunkHeader } from "../../../../packages/core/src/backup/archive.ts";
-import { NO_HISTORY } from "../../../../packages/core/src/backup/history.ts";
-import { DEFAULT_RETENTION } from "../../../../packages/core/src/backup/retention.ts";
-import { NOTHING_COVERED } from "../../../../packages/core/src/backup/changes/coverage.ts";
+import { chunkHeader } from "../../../../packages/backup/src/archive.ts";
+import { NO_HISTORY } from "../../../../packages/backup/src/history.ts";
+import { DEFAULT_RETENTION } from "../../../../packages/backup/src/retention.ts";
+import { NOTHING_COVERED } from "../../../../packages/core/src/changes/coverage.ts";
 import { FrameBuilder } from "../../../../packages/core/src/wire/frame-builder.ts";
 import * as messages from "../../../../packages/core/src/wire/data-messages.ts";
 import { TestWriter } from "../../../../packages/core/src/fixtures/wire/wire.fixture.ts";
