@@ -93,7 +93,7 @@ export function project(
 const SLOW_UNIT_TESTS = [
   ...files(".prop.test.ts"),
   "packages/core/src/scenarios/!(transcripts).test.ts",
-  "packages/server/src/{revocations,waits}.test.ts",
+  "packages/server/src/scenarios/**",
   "packages/sim/src/runs/coverage.test.ts",
   "packages/sim/src/schedules/**",
   "tests/simulated/**",

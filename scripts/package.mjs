@@ -92,8 +92,9 @@ function writeManifest(stage, version, places) {
 }
 
 /**
- * The copied libraries, and those in the console's bundle. @param {string} stage @param {readonly string[]}
- * places
+ * The copied libraries, and those in the console's bundle.
+ * @param {string} stage
+ * @param {readonly string[]} places
  */
 function thirdPartyFolders(stage, places) {
   const ofConsole = Object.keys(manifestIn(join(root, "packages", "console"))["devDependencies"] ?? {});
@@ -104,8 +105,9 @@ function thirdPartyFolders(stage, places) {
 }
 
 /**
- * Removes the tarball and throws if it lacks one of the packages. @param {string} tarball @param {readonly
- * string[]} places
+ * Removes the tarball and throws if it lacks one of the packages.
+ * @param {string} tarball
+ * @param {readonly string[]} places
  */
 function checkComplete(tarball, places) {
   const listing = execFileSync("tar", ["-tzf", tarball], { encoding: "utf8", maxBuffer: 1 << 26 });
@@ -117,8 +119,8 @@ function checkComplete(tarball, places) {
 }
 
 /**
- * Copies the user documentation. A link to a file that is not packed becomes plain text. @param {string}
- * stage
+ * Copies the user documentation. A link to a file that is not packed becomes plain text.
+ * @param {string} stage
  */
 function copyPages(stage) {
   for (const name of ["LICENSE", "README.md", "CHANGELOG.md", "SECURITY.md"])

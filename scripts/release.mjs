@@ -6,7 +6,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 
 /** The source of the version. */
-const SOURCE = "packages/server/src/release.ts";
+const SOURCE = "packages/server/src/process/release.ts";
 /** These files are used without a build, so they need a copy of the version. */
 const COPIES = [
   "deploy/Dockerfile",

@@ -31,8 +31,10 @@ const typeAwareLint = { ...lint, words: ["--type-aware"] };
 
 /**
  * Runs a Node script. Its output is captured if `kept` is true, and passed through otherwise.
- * @param {string} script @param {readonly string[]} words @param {boolean} kept @param {NodeJS.ProcessEnv}
- * env
+ * @param {string} script
+ * @param {readonly string[]} words
+ * @param {boolean} kept
+ * @param {NodeJS.ProcessEnv} env
  * @returns {Promise<{ status: number, output: string }>}
  */
 function run(script, words, kept, env = process.env) {

@@ -45,8 +45,8 @@ export async function bundleCommand(root) {
 }
 
 /**
- * Bundles the console into packages/server/dist/console, from where members serve it, compressed. @param
- * {string} root
+ * Bundles the console into packages/server/dist/console, from where members serve it, compressed.
+ * @param {string} root
  */
 export async function bundleConsole(root) {
   const source = join(root, "packages", "console", "src");
@@ -77,8 +77,9 @@ export async function bundleConsole(root) {
 }
 
 /**
- * Replaces a file in one step, and only if it differs, because other builds and members may be reading
- * it. @param {string} path @param {Buffer} bytes
+ * Replaces a file in one step, and only if it differs, because other builds and members may be reading it.
+ * @param {string} path
+ * @param {Buffer} bytes
  */
 function save(path, bytes) {
   if (existsSync(path) && readFileSync(path).equals(bytes)) return;

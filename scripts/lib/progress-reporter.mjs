@@ -53,7 +53,8 @@ export default class ProgressReporter extends MinimalReporter {
   }
 
   /**
-   * Shows the file's name even if it blocks before reporting any test. @override @param {TestModule} module
+   * Shows the file's name even if it blocks before reporting any test. @override
+   * @param {TestModule} module
    */
   onTestModuleQueued(module) {
     this.running.set(module.id, basename(module.moduleId));
@@ -88,8 +89,10 @@ export default class ProgressReporter extends MinimalReporter {
   }
 
   /**
-   * @override @param {readonly TestModule[]} modules @param {readonly
-   * import("vitest/node").SerializedError[]} errors @param {import("vitest/node").TestRunEndReason} reason
+   * @override
+   * @param {readonly TestModule[]} modules
+   * @param {readonly import("vitest/node").SerializedError[]} errors
+   * @param {import("vitest/node").TestRunEndReason} reason
    */
   onTestRunEnd(modules, errors, reason) {
     clearInterval(this.timer);

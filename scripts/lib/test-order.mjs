@@ -16,8 +16,8 @@ function recorded() {
 }
 
 /**
- * Records the durations of these files, and drops the entries of deleted files. @param {readonly
- * import("vitest/node").TestModule[]} modules
+ * Records the durations of these files, and drops the entries of deleted files.
+ * @param {readonly import("vitest/node").TestModule[]} modules
  */
 export function recordDurations(modules) {
   const durations = recorded();
@@ -35,8 +35,8 @@ export default class TestOrder extends BaseSequencer {
   async sort(files) {
     const durations = recorded();
     /**
-     * A file without a record is taken to be slow, unless it is a unit test. @param {(typeof files)[number]}
-     * file
+     * A file without a record is taken to be slow, unless it is a unit test.
+     * @param {(typeof files)[number]} file
      */
     const seconds = ({ moduleId, project }) =>
       durations[relative(root, moduleId)] ?? (project.name === "unit" ? 0 : 3_600);

@@ -39,8 +39,11 @@ export class Switches {
   }
 
   /**
-   * @param {number} index @param {string} original @param {string} mutated @param {number} a @param {number}
-   * b
+   * @param {number} index
+   * @param {string} original
+   * @param {string} mutated
+   * @param {number} a
+   * @param {number} b
    */
   operator(index, original, mutated, a, b) {
     // Dividing a bigint by zero would throw, even while the mutation is switched off.
@@ -49,8 +52,9 @@ export class Switches {
   }
 
   /**
-   * Keeps the callback of a write for `callEarly`. @param {number} index @param {(() => void) | {
-   * onDurable(): void }} callback
+   * Keeps the callback of a write for `callEarly`.
+   * @param {number} index
+   * @param {(() => void) | { onDurable(): void }} callback
    */
   callback(index, callback) {
     if (this.value(index, true, false) === false) return callback;

@@ -38,7 +38,7 @@ const ALLOWED: Readonly<Record<string, RegExp>> = {
   "cli/src/commands/start.ts": /\.option\("--replace/,
   "cli/src/client/join.ts": /apply only when joining/,
   // These texts are about a file that holds no keys, and about a password.
-  "server/src/joined.ts": /\$\{path\} is corrupt/,
+  "server/src/startup/joined.ts": /\$\{path\} is corrupt/,
   "cli/src/commands/member-change.ts": /still has the password/,
 };
 

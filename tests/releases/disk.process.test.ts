@@ -19,7 +19,7 @@ import type { Redis } from "ioredis";
 import { expect, onTestFinished, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX } from "../../packages/core/src/model/protocol.ts";
-import { RELEASE } from "../../packages/server/src/release.ts";
+import { RELEASE } from "../../packages/server/src/process/release.ts";
 import { clientAt, startCluster, startClusterWith } from "../fixtures/local-cluster.fixture.ts";
 import {
   type Answers,

@@ -13,10 +13,7 @@ import { blobsAt } from "../../packages/cli/src/archive/blobs.ts";
 import { prepareArchive } from "../../packages/cli/src/archive/open-archive.ts";
 import { promised } from "../../packages/cli/src/client/tasks.ts";
 import { lineOf, markerOf } from "../../packages/cli/src/transfer/formats.ts";
-import {
-  STORED_CODECS,
-  storedSamples,
-} from "../../packages/core/src/fixtures/storage/stored-formats.fixture.ts";
+import { STORED_CODECS, storedSamples } from "./stored-formats.fixture.ts";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX, PROTOCOL_STORED } from "../../packages/core/src/model/protocol.ts";
 import { OPEN_ACCOUNT, accountsText } from "../../packages/server/src/access/account.ts";

@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSyn
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { PROTOCOL_MAX } from "../../packages/core/src/model/protocol.ts";
-import { RELEASE } from "../../packages/server/src/release.ts";
+import { RELEASE } from "../../packages/server/src/process/release.ts";
 import { root } from "../conventions/sources.ts";
 import { folderOf } from "./releases.fixture.ts";
 

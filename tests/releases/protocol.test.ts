@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { protocolLines } from "../../packages/core/src/fixtures/wire/fingerprint.fixture.ts";
 import { PROTOCOL_MAX, PROTOCOL_MIN } from "../../packages/core/src/model/protocol.ts";
-import { RELEASE } from "../../packages/server/src/release.ts";
+import { RELEASE } from "../../packages/server/src/process/release.ts";
 import { read } from "../conventions/sources.ts";
 import { type ReleasedProtocol, folderOf, releases, rollingReleases } from "./releases.fixture.ts";
 

@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { RELEASE } from "../../packages/server/src/release.ts";
+import { RELEASE } from "../../packages/server/src/process/release.ts";
 import { root } from "../conventions/sources.ts";
 import { output } from "../fixtures/containers.fixture.ts";
 

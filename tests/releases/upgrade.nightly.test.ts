@@ -10,7 +10,7 @@ import { claimPorts, eventually, installedPackage, CliSandbox, type Running } fr
 import { Cluster, Redis } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, expect, onTestFinished, test } from "vitest";
-import { RELEASE } from "../../packages/server/src/release.ts";
+import { RELEASE } from "../../packages/server/src/process/release.ts";
 import {
   expectNoViolations,
   ioredis,

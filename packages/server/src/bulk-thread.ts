@@ -1,6 +1,6 @@
 /** The worker thread that does the per-row work of streaming. `storage/thread-worker.ts` starts it. */
 import { parentPort, workerData } from "node:worker_threads";
-import { summarizeRows } from "@kvorum/core/bulk";
+import { summarizeRows } from "@kvorum/core/for-bulk-thread";
 import { loadNativeChecksums } from "./environment/native-checksums.ts";
 import { Checkpoint } from "./storage/checkpoint.ts";
 import { lowerThreadPriority } from "./storage/compaction-priority.ts";

@@ -1,26 +1,26 @@
 /** The server package's API, used by the CLI. */
-import type { ClientSettings } from "./client-settings.ts";
-import type { Joining } from "./joined.ts";
+import type { ClientSettings } from "./startup/client-settings.ts";
+import type { Joining } from "./startup/joined.ts";
 import type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
 import type { MemberConfig } from "./config/member-config.ts";
 import type { CertificateNeeds, ConfigText } from "./config/parse-config.ts";
 
-export type { ClientSettings } from "./client-settings.ts";
-export type { Joining } from "./joined.ts";
+export type { ClientSettings } from "./startup/client-settings.ts";
+export type { Joining } from "./startup/joined.ts";
 export { parseAddress } from "./config/address.ts";
 export { ConfigError } from "./config/member-config.ts";
-export { StartRefusal } from "./start-refusal.ts";
-export { memberEntry } from "./member-entry.ts";
+export { StartRefusal } from "./startup/start-refusal.ts";
+export { memberEntry } from "./process/member-entry.ts";
 export type { ConfigCheck, ConfigChoice } from "./config/load-config.ts";
-export type { SetDialAddress } from "./supervisor-messages.ts";
-export { RELEASE } from "./release.ts";
+export type { SetDialAddress } from "./process/supervisor-messages.ts";
+export { RELEASE } from "./process/release.ts";
 
 /**
  * Runs one member in this process and resolves to the exit code once it has stopped (run-member.ts lists the
  * codes). The implementation is imported lazily, so that client-only commands start faster.
  */
 export async function runMember(choice: ConfigChoice): Promise<number> {
-  const { runMember: run } = await import("./run-member.ts");
+  const { runMember: run } = await import("./process/run-member.ts");
   return run(choice);
 }
 
@@ -48,13 +48,13 @@ export async function joiningMember(
   choice: ConfigChoice,
   servers: readonly string[],
 ): Promise<Joining | null> {
-  const { joiningMember: join } = await import("./joined.ts");
+  const { joiningMember: join } = await import("./startup/joined.ts");
   return join(choice, servers);
 }
 
 /** Derives client connection settings from a member's configuration file. Rejects with `ConfigError`. */
 export async function clientSettings(choice: Pick<ConfigChoice, "config" | "self">): Promise<ClientSettings> {
-  const { clientSettingsOf } = await import("./client-settings.ts");
+  const { clientSettingsOf } = await import("./startup/client-settings.ts");
   return clientSettingsOf(choice.config, choice.self);
 }
 

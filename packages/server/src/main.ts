@@ -1,6 +1,6 @@
 /** A member process: `node main.js --config FILE [--dir DIR] [--self NAME] [--process NUMBER]`. */
 import { parseArgs } from "node:util";
-import { runMember } from "./run-member.ts";
+import { runMember } from "./process/run-member.ts";
 
 // A listener keeps SIGUSR1 from opening Node's debugger, as in the launcher of the `kvorum` command.
 process.on("SIGUSR1", () => {});

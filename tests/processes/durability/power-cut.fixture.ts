@@ -16,7 +16,7 @@ import {
   type PutResult,
   QUORUM,
 } from "@kvorum/core";
-import { type MemoryFiles, type PowerCutSurvival } from "@kvorum/core/memory";
+import { type MemoryFiles, type PowerCutSurvival } from "@kvorum/core/for-simulator";
 import { type PowerCycle, type PowerSite, powerOn } from "./power-cycle.fixture.ts";
 import type { Outcome } from "../../fixtures/requests.fixture.ts";
 

@@ -5,26 +5,25 @@
 import { join } from "node:path";
 import {
   type Address,
+  type BootDeps,
   type Bytes,
   DEFAULT_LIMITS,
   type Engine,
   type EngineHandler,
   type Events,
   type FileHandle,
-  type Files,
   type FileHandler,
+  type Files,
   type JournaledStorage,
   type Member,
   type MemberId,
-  type BootDeps,
   type Prng,
   type RecoveryReport,
   type Topology,
-  TOY_PROGRAMS,
   bootMember,
   openJournaledStorage,
 } from "@kvorum/core";
-import { FilesRelay, MemoryFiles } from "@kvorum/core/memory";
+import { FilesRelay, MemoryFiles, TOY_PROGRAMS } from "@kvorum/core/for-simulator";
 import { until } from "@kvorum/testkit";
 import { systemClock } from "../../../packages/server/src/environment/system-clock.ts";
 import { SystemRandom } from "../../../packages/server/src/environment/system-random.ts";

@@ -6,7 +6,7 @@ import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { SLOTS, treeSpace, type Bytes, type EngineError, type EngineHandler } from "@kvorum/core";
-import { loadNativeChecksums, openRocksEngine, type RocksEngine } from "@kvorum/server/parts";
+import { loadNativeChecksums, openRocksEngine, type RocksEngine } from "@kvorum/server/for-benchmarks";
 import { keyName } from "../open-loop/key-chooser.ts";
 import { distinctValue, filledRow, keyOfName } from "./filled-rows.ts";
 

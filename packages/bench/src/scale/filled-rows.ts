@@ -1,7 +1,7 @@
 /** Generates the records with which engines are filled before their members start. */
 import { randomBytes } from "node:crypto";
 import { recordKey, slotOf, type Bytes } from "@kvorum/core";
-import { contextWith, encodeSingle } from "@kvorum/core/parts";
+import { contextWith, encodeSingle } from "@kvorum/core/for-benchmarks";
 
 const NAMESPACE = 1;
 const NO_CONTEXT = new Uint8Array(0);

@@ -3,7 +3,7 @@ import { usesTls } from "./access.ts";
 import { type Connection, PING_MS, Unanswered, UnusableFile, type Reply } from "./connection.ts";
 import { Failover } from "./failover.ts";
 import { EXIT, Failure, errorMessageOf, refusal } from "../shell/failure.ts";
-import { PROTOCOL_MAX, RUNS_RC2_TEXT } from "@kvorum/core/terms";
+import { PROTOCOL_MAX, RUNS_RC2_TEXT } from "@kvorum/core/for-clients";
 import type { AdminAnswers, AdminVerb } from "@kvorum/server/admin-answers";
 import { objectOf, parseJson } from "../shell/json.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { OUTCOMES } from "@kvorum/core/terms";
+import { OUTCOMES } from "@kvorum/core/for-clients";
 import { ask } from "./ask.ts";
 import { Connection, failureOf, Unanswered } from "./connection.ts";
 import { queryEachMember } from "./each-member.ts";

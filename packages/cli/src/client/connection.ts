@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
 import type { SingleConnection } from "@kvorum/client/single-connection";
 import { addressAttemptMs } from "@kvorum/client/name-lookup";
-import { OUTCOMES, errorCodeOf } from "@kvorum/core/terms";
+import { OUTCOMES, errorCodeOf } from "@kvorum/core/for-clients";
 import { parseAddress } from "@kvorum/server";
 import { EXIT, Failure, errorMessageOf, type ExitCode, refusal } from "../shell/failure.ts";
 import { type Access, currentAccess, repairAccess } from "./access.ts";

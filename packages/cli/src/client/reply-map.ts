@@ -1,5 +1,5 @@
 /** Typed access to the maps in `KV.*` replies, which RESP2 sends as flat lists of names and values. */
-import { VALUE_TYPES, type ValueType } from "@kvorum/core/terms";
+import { VALUE_TYPES, type ValueType } from "@kvorum/core/for-clients";
 import type { Reply } from "./connection.ts";
 import { JsonError } from "../shell/json.ts";
 

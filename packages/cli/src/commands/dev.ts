@@ -1,6 +1,6 @@
 /** `kvorum dev`: runs a local cluster. */
 import { type Command, InvalidArgumentError } from "commander";
-import { DEFAULT_LIMITS } from "@kvorum/core/terms";
+import { DEFAULT_LIMITS } from "@kvorum/core/for-clients";
 import { MEMBERS_MAX, PORT_BASE_MAX, readNamespace, type DevNamespace } from "../dev/settings.ts";
 import { withConfirmation } from "../client/confirmation.ts";
 import type { ExitCode } from "../shell/failure.ts";

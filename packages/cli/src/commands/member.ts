@@ -1,6 +1,6 @@
 /** `kvorum member set-weight | remove | cancel-removal | abandon`: changes the members' shares. */
 import type { Command } from "commander";
-import { WEIGHT_MAX, membersNamed } from "@kvorum/core/terms";
+import { WEIGHT_MAX, membersNamed } from "@kvorum/core/for-clients";
 import { askAdmin } from "../client/ask.ts";
 import { askEachMember } from "../client/each-member.ts";
 import { backupOutlook, endedReaders } from "../client/previews.ts";

@@ -1,7 +1,12 @@
 /** `kvorum namespace list | create | set | deciders | regions`. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
-import { CONFLICT_POLICIES, DEFAULT_LIMITS, MULTI_KEY_MODES, deletionProblem } from "@kvorum/core/terms";
+import {
+  CONFLICT_POLICIES,
+  DEFAULT_LIMITS,
+  MULTI_KEY_MODES,
+  deletionProblem,
+} from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { seatsText } from "@kvorum/server/findings/deciders";
 import { regionChangeText } from "@kvorum/server/findings/region-handovers";

@@ -3,7 +3,7 @@
  * verified to be in sync. `kvorum partitions split`: divides partitions into smaller ones.
  */
 import type { Command } from "commander";
-import { SLOTS } from "@kvorum/core/terms";
+import { SLOTS } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { askAdmin, type AdminReply } from "../client/ask.ts";
 import { noAnswer, queryEachMember, type MemberResult } from "../client/each-member.ts";

@@ -1,7 +1,7 @@
 /** `kvorum restart-safe`: reserves a member's restart if every key stays available during it. */
 import { randomUUID } from "node:crypto";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
-import { entryOf, membersNamed } from "@kvorum/core/terms";
+import { entryOf, membersNamed } from "@kvorum/core/for-clients";
 import type { Command } from "commander";
 import { type AdminReply, askAdmin } from "../client/ask.ts";
 import { type MemberRow, hangs, reachedBy } from "../client/each-member.ts";

@@ -1,5 +1,5 @@
 /** `kvorum setup`: generates the files of a secure cluster, and an installer for each machine. */
-import { CONFLICT_POLICIES, type ConflictPolicy } from "@kvorum/core/terms";
+import { CONFLICT_POLICIES, type ConflictPolicy } from "@kvorum/core/for-clients";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { parseS3Location } from "../archive/s3-location.ts";
 import { POLICY_SUMMARIES } from "../dev/databases.ts";

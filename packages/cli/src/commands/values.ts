@@ -1,6 +1,6 @@
 /** `kvorum get`, `put` and `delete`. */
 import { InvalidArgumentError, Option, type Command } from "commander";
-import { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "@kvorum/core/terms";
+import { DEFAULT_LIMITS, VALUE_BYTES_CEILING } from "@kvorum/core/for-clients";
 import { shellWord } from "@kvorum/server/shell-word";
 import { ask } from "../client/ask.ts";
 import { EXIT, Failure, usage, type ExitCode, refusal } from "../shell/failure.ts";

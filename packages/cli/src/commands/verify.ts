@@ -1,6 +1,6 @@
 /** `kvorum verify`: compares all replicas of all keys in all regions. */
 import type { Command } from "commander";
-import { SLOTS } from "@kvorum/core/terms";
+import { SLOTS } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { Unreachable, askAdmin, type AdminReply } from "../client/ask.ts";
 import { Failover } from "../client/failover.ts";

@@ -5,7 +5,7 @@
  */
 import type { ChildProcess } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { processName } from "@kvorum/core/terms";
+import { processName } from "@kvorum/core/for-clients";
 import type { ConfigChoice, HostPlan } from "@kvorum/server";
 import { joinCluster } from "../client/join.ts";
 import { EXIT, type ExitCode, Failure } from "../shell/failure.ts";

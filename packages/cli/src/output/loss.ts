@@ -1,6 +1,6 @@
 /** Estimates the data loss from abandoning several members. */
 import { POLICIES } from "@kvorum/core";
-import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
+import { MAJORITY_REGIONS_MIN } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { type Decision, type Placement, canVote, hasMajority } from "@kvorum/server/findings/deciders";
 import { usage } from "../shell/failure.ts";

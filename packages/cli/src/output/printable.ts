@@ -1,6 +1,6 @@
 /** Makes stored bytes safe for a terminal. */
 import { isUtf8 } from "node:buffer";
-import { ITEMS_PER_FIELD, type ValueType, decodeItems } from "@kvorum/core/terms";
+import { ITEMS_PER_FIELD, type ValueType, decodeItems } from "@kvorum/core/for-clients";
 
 /** Decodes UTF-8. Null if the bytes are not valid UTF-8. */
 function utf8Of(bytes: Uint8Array): string | null {

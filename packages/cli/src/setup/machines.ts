@@ -1,6 +1,6 @@
 /** The machines that `kvorum setup` is given, and the configuration that it writes for them. */
 import { isIP, isIPv6 } from "node:net";
-import type { ConflictPolicy } from "@kvorum/core/terms";
+import type { ConflictPolicy } from "@kvorum/core/for-clients";
 import { parseAddress } from "@kvorum/server";
 import { isPairedPolicy, SECOND_DATABASE } from "../dev/databases.ts";
 import { usage } from "../shell/failure.ts";

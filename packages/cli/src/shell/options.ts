@@ -1,5 +1,5 @@
 /** Options that several commands share. */
-import { SLOTS } from "@kvorum/core/terms";
+import { SLOTS } from "@kvorum/core/for-clients";
 import { InvalidArgumentError, type Command } from "commander";
 
 export interface AccessOptions {
@@ -76,7 +76,7 @@ export function slotRange(text: string): { readonly first: number; readonly last
   );
 }
 
-export { WORKERS_MAX } from "@kvorum/core/terms";
+export { WORKERS_MAX } from "@kvorum/core/for-clients";
 
 /** Parses `NUMBER/COUNT`. */
 export function machineShare(text: string): { readonly number: number; readonly count: number } {

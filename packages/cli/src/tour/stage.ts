@@ -4,7 +4,7 @@
  * about background work is awaited (design/operations.md#tour).
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { OUTCOMES } from "@kvorum/core/terms";
+import { OUTCOMES } from "@kvorum/core/for-clients";
 import type { AdminVerb } from "@kvorum/server/admin-answers";
 import { type AdminReply, askAdmin } from "../client/ask.ts";
 import { Connection, type Reply, Unanswered, type Words } from "../client/connection.ts";

@@ -1,7 +1,7 @@
 /** The steps of the tour (docs/start/tour.md). Each begins in the state that the previous one left. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
-import { SLOTS, slotOf } from "@kvorum/core/terms";
+import { SLOTS, slotOf } from "@kvorum/core/for-clients";
 import { bytesText } from "@kvorum/server/findings/units";
 import type { Reply } from "../client/connection.ts";
 import { ReplyMap } from "../client/reply-map.ts";

@@ -9,7 +9,7 @@
  * first marker. Unknown fields are refused, so that no release imports only a part of what a line means.
  */
 import { VALUE_TYPES, encodeItems } from "@kvorum/core";
-import { VALUE_BYTES_CEILING } from "@kvorum/core/terms";
+import { VALUE_BYTES_CEILING } from "@kvorum/core/for-clients";
 import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
 import { TextError, textOf } from "@kvorum/server/text-files";
 import * as z from "zod";

@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
-import { errorCodeOf } from "@kvorum/core/terms";
+import { errorCodeOf } from "@kvorum/core/for-clients";
 import * as z from "zod";
 import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf, refusal } from "../shell/failure.ts";

@@ -29,7 +29,7 @@ import { formTopology } from "../algorithms/ring/form-topology.ts";
 import { topologyText } from "../algorithms/ring/topology-text.ts";
 import { saveLatestTopologyText } from "../storage/metadata-store.ts";
 import type { TopologyRequest } from "../cluster/topology/topology-request.ts";
-import { TOY_PROGRAMS } from "../ports/toy-programs.ts";
+import { TOY_PROGRAMS } from "../fixtures/simulator/toy-programs.ts";
 import { bootMember } from "../member/boot.ts";
 import type { Member } from "../member/member.ts";
 import { TestWriter } from "../fixtures/wire/wire.fixture.ts";

@@ -12,9 +12,9 @@ import {
   AckLog,
   StorageProcess,
 } from "../fixtures/storage/journal-crash.fixture.ts";
-import { EngineRelay } from "./memory/relays.ts";
+import { EngineRelay } from "../fixtures/simulator/relays.ts";
 import type { EngineHandler } from "../ports/engine.ts";
-import { KEEP_EVERYTHING } from "./memory/memory-files.ts";
+import { KEEP_EVERYTHING } from "../fixtures/simulator/memory-files.ts";
 import {
   encodeSegmentHeader,
   SEGMENT_HEADER_BYTES,

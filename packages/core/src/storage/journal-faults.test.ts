@@ -16,7 +16,7 @@ import {
   type Operation,
   Recoveries,
 } from "../fixtures/storage/journal-crash.fixture.ts";
-import { EngineRelay } from "./memory/relays.ts";
+import { EngineRelay } from "../fixtures/simulator/relays.ts";
 
 const options = { segmentBytesMax: 190 };
 

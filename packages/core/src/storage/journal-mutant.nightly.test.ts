@@ -15,7 +15,7 @@ import {
   workloads,
 } from "../fixtures/storage/journal-crash-search.fixture.ts";
 import { EMPTY_DISK, failNth, type CrashHarnessOptions } from "../fixtures/storage/journal-crash.fixture.ts";
-import { EngineRelay, FilesRelay } from "./memory/relays.ts";
+import { EngineRelay, FilesRelay } from "../fixtures/simulator/relays.ts";
 import { GROUP_HEADER_BYTES } from "./journal/commit-group-codec.ts";
 import { segmentNumber, segmentSeed } from "./journal/segment-header.ts";
 

@@ -11,7 +11,7 @@ import {
   NOOP_HANDLER,
 } from "../fixtures/storage/journal-crash.fixture.ts";
 import { SEGMENT_HEADER_BYTES, segmentName } from "./journal/segment-header.ts";
-import { type FileFault, KEEP_NOTHING } from "./memory/memory-files.ts";
+import { type FileFault, KEEP_NOTHING } from "../fixtures/simulator/memory-files.ts";
 
 const START: JournalPosition = { commit: 0, segment: 0, offset: 0 };
 const SEGMENT_BYTES = 500;

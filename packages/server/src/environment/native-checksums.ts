@@ -1,5 +1,5 @@
 /** Gives core a hardware-accelerated CRC-32C for large inputs, if this platform has a build of it. */
-import { useNativeChecksum } from "@kvorum/core/bulk";
+import { useNativeChecksum } from "@kvorum/core/for-bulk-thread";
 
 export async function loadNativeChecksums(): Promise<void> {
   try {

@@ -1,5 +1,5 @@
 /** Renders the members' advice (core's `advice.ts`) as text and commands for the operator. */
-import { entryOf, splitBrainText } from "@kvorum/core/terms";
+import { entryOf, splitBrainText } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "../admin/answers.ts";
 
 export type AdviceRow = AdminAnswers["ADVICE"][number];

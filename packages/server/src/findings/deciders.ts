@@ -1,5 +1,5 @@
 /** Interprets the deciding regions and voters in admin replies (design/regions.md#majority-of-regions). */
-import { holdsForMajority } from "@kvorum/core/terms";
+import { holdsForMajority } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "../admin/answers.ts";
 
 export interface Placement {

@@ -13,7 +13,7 @@ import {
   localRegion,
   POLICIES,
 } from "@kvorum/core";
-import { holdsForMajority } from "@kvorum/core/terms";
+import { holdsForMajority } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "../admin/answers.ts";
 import { decidedText, namesText } from "./region-partitions.ts";
 

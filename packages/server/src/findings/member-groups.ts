@@ -1,5 +1,5 @@
 /** Groups members by host and by zone, so that the status of a large cluster fits on a screen. */
-import { entryOf } from "@kvorum/core/terms";
+import { entryOf } from "@kvorum/core/for-clients";
 import type { MemberRow } from "../admin/answers.ts";
 import { groupBy } from "./group-by.ts";
 

@@ -1,5 +1,5 @@
 /** Reports the progress of backups and change feeds in `kvorum status`. */
-import { workersText } from "@kvorum/core/terms";
+import { workersText } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "../admin/answers.ts";
 import type { Placement } from "./deciders.ts";
 import { durationText } from "./units.ts";

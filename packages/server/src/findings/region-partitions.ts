@@ -1,5 +1,5 @@
 /** Reports unreachable regions, and which requests the responding regions reject as a result. */
-import { holdsForMajority } from "@kvorum/core/terms";
+import { holdsForMajority } from "@kvorum/core/for-clients";
 import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
 import { type ObservedMember, responds, serves } from "./health.ts";
 import { type RegionLink, cutFrom } from "./region-links.ts";

@@ -1,5 +1,5 @@
 /** Finds members whose shared `host` costs replicas, as when a line of the member list was copied. */
-import { entryOf } from "@kvorum/core/terms";
+import { entryOf } from "@kvorum/core/for-clients";
 import type { MemberRow } from "../admin/answers.ts";
 import { groupBy } from "./group-by.ts";
 

@@ -3,7 +3,7 @@
  * (design/operations.md#survival). A namespace survives a failure if all its commands still work afterward,
  * without an operator. The result describes the configuration, whoever is down at the moment.
  */
-import { MAJORITY_REGIONS_MIN } from "@kvorum/core/terms";
+import { MAJORITY_REGIONS_MIN } from "@kvorum/core/for-clients";
 import { type Placement, hasMajority } from "./deciders.ts";
 import { namesText } from "./region-partitions.ts";
 import { POLICIES, decidesByMajority } from "@kvorum/core";

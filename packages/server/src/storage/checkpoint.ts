@@ -6,7 +6,7 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { CheckpointRead, PackedPage } from "@kvorum/core";
-import { packPage } from "@kvorum/core/bulk";
+import { packPage } from "@kvorum/core/for-bulk-thread";
 import type RocksDB from "rocksdb-native";
 import { linkDatabase } from "./engine-files.ts";
 import { loadRocksLibrary } from "./rocks-library.ts";

@@ -17,7 +17,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import type { Bytes } from "@kvorum/core";
-import { crc32c, successorOf } from "@kvorum/core/bulk";
+import { crc32c, successorOf } from "@kvorum/core/for-bulk-thread";
 import type RocksDB from "rocksdb-native";
 
 export interface KeyRange {

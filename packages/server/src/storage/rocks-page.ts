@@ -4,7 +4,7 @@
  * takes three calls to the thread pool, so a page that continues a recent one starts from its average.
  */
 import type { Bytes } from "@kvorum/core";
-import { compareBytes, successorOf } from "@kvorum/core/bulk";
+import { compareBytes, successorOf } from "@kvorum/core/for-bulk-thread";
 import type RocksDB from "rocksdb-native";
 
 const FIRST_ROWS = 16;

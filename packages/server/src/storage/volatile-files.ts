@@ -1,6 +1,6 @@
 /** Keeps unsynced writes in process memory, so that in tests kill -9 loses them as a power cut would. */
 import type { Bytes, FileError, FileHandle, FileHandler } from "@kvorum/core";
-import { FilesRelay } from "@kvorum/core/memory";
+import { FilesRelay } from "@kvorum/core/for-simulator";
 
 export class VolatileFiles extends FilesRelay {
   /** Each file's writes since its last `datasync`. */

@@ -8,13 +8,13 @@ import {
   type MemberId,
   type Topology,
   bytesEqual,
-  checkPlacement,
   isRecordKey,
   preferenceListOf,
   seenBy,
   slotOf,
   slotOfRecordKey,
 } from "@kvorum/core";
+import { checkPlacement } from "@kvorum/core/for-simulator";
 import type { History, Operation, Violation } from "../history/history.ts";
 import { violation } from "../history/history.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";

@@ -2,15 +2,8 @@
  * Assembles core for a simulated process, as the server does for a real one: opens the storage, then boots
  * the member from its saved state.
  */
-import {
-  type JournaledStorage,
-  type Member,
-  type MemberId,
-  type Programs,
-  type StorageRefusal,
-  TOY_PROGRAMS,
-  type Topology,
-} from "@kvorum/core";
+import type { JournaledStorage, Member, MemberId, Programs, StorageRefusal, Topology } from "@kvorum/core";
+import { MemoryBulkWorker, TOY_PROGRAMS } from "@kvorum/core/for-simulator";
 import type { CoreCode } from "./core-code.ts";
 import type { SimConfig } from "./config.ts";
 import type { Compose, CoreProcess, ProcessPorts } from "./sim-member.ts";
@@ -114,7 +107,7 @@ class ComposedProcess implements CoreProcess {
       random,
       programs,
       storage,
-      bulkWorker: new this.#code.MemoryBulkWorker(
+      bulkWorker: new (this.#code.MemoryBulkWorker ?? MemoryBulkWorker)(
         () => disk.durableRows(),
         (...call) => disk.defer(...call),
       ),

@@ -13,7 +13,7 @@ import {
   isAcceptorKey,
   isRecordKey,
 } from "@kvorum/core";
-import type { MemoryFiles, MemoryEngine } from "@kvorum/core/memory";
+import type { MemoryFiles, MemoryEngine } from "@kvorum/core/for-simulator";
 import type { ProcessHost } from "./host.ts";
 import type { ReadFailure } from "./read-failure.ts";
 

@@ -25,7 +25,7 @@ import {
   KEEP_EVERYTHING,
   MemoryEngine,
   type PowerCutSurvival,
-} from "@kvorum/core/memory";
+} from "@kvorum/core/for-simulator";
 import { between, exponential, oneIn } from "./draws.ts";
 import { PendingEngineCall, PendingFileCall } from "./disk-calls.ts";
 import { type FileCall, type FileCalls, SimEngine, SimFiles } from "./disk-ports.ts";

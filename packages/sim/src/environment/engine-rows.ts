@@ -6,7 +6,7 @@ import {
   decodeDirectoryState,
   isDirectoryStateKey,
 } from "@kvorum/core";
-import { type MemoryEngine, MemoryTable } from "@kvorum/core/memory";
+import { type MemoryEngine, MemoryTable } from "@kvorum/core/for-simulator";
 
 export type EngineRows = readonly (readonly [Bytes, Bytes])[];
 

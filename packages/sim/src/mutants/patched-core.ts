@@ -50,10 +50,11 @@ export function patchedSources(patches: readonly Patch[]): Map<string, string> {
 }
 
 export function loadPatchedCore(patches: readonly Patch[]): Promise<CoreCode> {
-  return loadPatched<CoreCode>(
-    `export * from "./index.ts"; export * as backup from "@kvorum/backup";`,
-    patches,
-  );
+  const source = `
+    export * from "./index.ts";
+    export * as backup from "@kvorum/backup";
+    export { MemoryBulkWorker } from "./for-simulator.ts";`;
+  return loadPatched<CoreCode>(source, patches);
 }
 
 /** Loads a module with everything that it imports. Its relative imports begin at core's `src`. */

@@ -4,7 +4,8 @@
  * overlapping sets of acceptors. Links stall at random messages and then break, so the next round finds
  * promises without values, and values that are accepted or even chosen but unknown.
  */
-import { DEFAULT_LIMITS, type MemberId, Prng, SYSTEM_NAMESPACE, toyChange } from "@kvorum/core";
+import { DEFAULT_LIMITS, type MemberId, Prng, SYSTEM_NAMESPACE } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { checkSizeAtRest, trimNow } from "../checkers/size-at-rest.ts";
 import { watchEpochs } from "../checkers/epochs.ts";
 import type { SimConfig } from "../environment/config.ts";

@@ -16,8 +16,8 @@ import {
   type PutRequest,
   QUORUM,
   SLOTS,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { pickFrom } from "../environment/draws.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { keyBytes, keyText } from "../workloads/key-bytes.ts";

@@ -20,8 +20,8 @@ import {
   namesOfRegions,
   regionNames,
   regionsWith,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { LATEST, Omissions } from "@kvorum/backup";
 import type { RestoreChecker } from "../checkers/restored.ts";
 import { type CoreCode, backupOf } from "../environment/core-code.ts";

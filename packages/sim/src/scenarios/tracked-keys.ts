@@ -12,8 +12,8 @@ import {
   type Prng,
   type PutRequest,
   QUORUM,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { pickFrom } from "../environment/draws.ts";
 import { keyBytes, keyText, NAMESPACE } from "../workloads/key-bytes.ts";
 import type { Script } from "./script.ts";

@@ -10,8 +10,8 @@ import {
   isAcceptorKey,
   isRecordKey,
   keyOfRecordKey,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { expect, test } from "vitest";
 import { trimNow } from "../checkers/size-at-rest.ts";
 import type { SimConfig } from "../environment/config.ts";

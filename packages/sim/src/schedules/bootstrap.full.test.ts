@@ -3,7 +3,8 @@
  * same name never merge (design/topology.md#bootstrapping).
  */
 import * as core from "@kvorum/core";
-import { type MemberId, isRecordKey, toyChange } from "@kvorum/core";
+import { type MemberId, isRecordKey } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { Script } from "../scenarios/script.ts";

@@ -2,14 +2,8 @@
  * Tests that a takeover keeps a conditional write that was chosen, although no client was told and only one
  * replica committed it.
  */
-import {
-  type MemberId,
-  Prng,
-  type TopologyRequest,
-  isRecordKey,
-  keyOfRecordKey,
-  toyChange,
-} from "@kvorum/core";
+import { type MemberId, Prng, type TopologyRequest, isRecordKey, keyOfRecordKey } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { patch } from "../mutants/mutant.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keyBytes, keyText } from "../workloads/key-bytes.ts";

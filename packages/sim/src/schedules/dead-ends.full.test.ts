@@ -3,13 +3,8 @@
  * not make a disaster worse.
  */
 import * as core from "@kvorum/core";
-import {
-  type ConditionalRequest,
-  type ConditionalResult,
-  type MemberId,
-  type PreferenceList,
-  toyChange,
-} from "@kvorum/core";
+import type { ConditionalRequest, ConditionalResult, MemberId, PreferenceList } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";

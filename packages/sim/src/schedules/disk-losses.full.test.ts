@@ -4,7 +4,8 @@
  * returned by two increments.
  */
 import * as core from "@kvorum/core";
-import { Prng, toyChange } from "@kvorum/core";
+import { Prng } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";

@@ -3,7 +3,8 @@
  * (design/storage.md#full-disks).
  */
 import * as core from "@kvorum/core";
-import { type ConditionalRequest, DEFAULT_LIMITS, toyChange } from "@kvorum/core";
+import { type ConditionalRequest, DEFAULT_LIMITS } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { GRAY_SETUPS, runGrayFailure } from "../scenarios/gray-failures.ts";

@@ -3,7 +3,7 @@
  * request (design/writes-and-reads.md#hot-keys), and tests that two proposers do not compete for a key
  * without need or without end.
  */
-import { toyChange } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { patch } from "../mutants/mutant.ts";
 import { CALM_NETWORK } from "../scenarios/script.ts";
 import { A, B, C, type OneKey, REPLICAS, type Reply, X, Y, onOneKey } from "./one-key.fixture.ts";

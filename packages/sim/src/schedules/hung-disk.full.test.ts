@@ -3,7 +3,7 @@
  * other members must see no failure, and the member's own clients must get a definite refusal. The member
  * must serve again when the disk does.
  */
-import { toyChange } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import * as core from "@kvorum/core";
 import { expect, test } from "vitest";
 import { StallChecker } from "../checkers/stalls.ts";

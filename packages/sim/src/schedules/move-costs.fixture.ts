@@ -14,6 +14,7 @@ import {
   preferenceListOf,
   slotOf,
 } from "@kvorum/core";
+import { MemoryBulkWorker } from "@kvorum/core/for-simulator";
 import type { SimConfig } from "../environment/config.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { infoOf } from "../environment/topology.ts";
@@ -212,7 +213,7 @@ export function writesWhileCopying(code: CoreCode): string[] {
 
 /** Returns core with a streaming worker that counts the rows that it reads from checkpoints. */
 function countingStreams(code: CoreCode, count: { rows: number }): CoreCode {
-  class CountingWorker extends code.MemoryBulkWorker {
+  class CountingWorker extends (code.MemoryBulkWorker ?? MemoryBulkWorker) {
     override readCheckpoint(read: CheckpointRead, ended: (page: PackedPage) => void): void {
       super.readCheckpoint(read, (page) => {
         for (const reader = new ByteReader(page.rows); reader.left > 0; count.rows++) {

@@ -18,8 +18,8 @@ import {
   isRecordKey,
   keyOfRecordKey,
   versionsOf,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { MessageText } from "@kvorum/core/testing";
 import { Script } from "../scenarios/script.ts";
 import { NAMESPACE, keyBytes } from "../workloads/key-bytes.ts";

@@ -3,7 +3,8 @@
  * (design/conditional-writes.md#retries). Each rule has a schedule that fails when the rule is patched out.
  */
 import * as core from "@kvorum/core";
-import { type ConditionalRequest, toyChange } from "@kvorum/core";
+import type { ConditionalRequest } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { keyBytes } from "../workloads/key-bytes.ts";

@@ -17,7 +17,7 @@ import {
   slotOf,
   runTask,
 } from "@kvorum/core";
-import { MemoryEngine, MemoryFiles } from "@kvorum/core/memory";
+import { MemoryEngine, MemoryFiles } from "@kvorum/core/for-simulator";
 import { type DiskCheck, DurableState, MessagePromises } from "@kvorum/core/testing";
 import { watchEpochs } from "../checkers/epochs.ts";
 import type { CoreCode } from "../environment/core-code.ts";

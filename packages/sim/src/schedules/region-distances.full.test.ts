@@ -3,7 +3,8 @@
  * decides them (design/regions.md#majority-of-regions).
  */
 import * as core from "@kvorum/core";
-import { DEFAULT_LIMITS, type MemberId, toyChange } from "@kvorum/core";
+import { DEFAULT_LIMITS, type MemberId } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import { CALM_NETWORK } from "../scenarios/script.ts";

@@ -2,7 +2,7 @@
  * Tests that idle keys are stored once, however a member got them, and that trimming drops nothing that Paxos
  * needs (design/conditional-writes.md#trimming).
  */
-import { toyChange } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { checkSizeAtRest, trimNow } from "../checkers/size-at-rest.ts";
 import type { SimConfig } from "../environment/config.ts";
 import type { CoreCode } from "../environment/core-code.ts";

@@ -3,7 +3,8 @@
  * has a schedule that fails when the rule is patched out.
  */
 import * as core from "@kvorum/core";
-import { ALL, type ConditionalRequest, QUORUM, fingerprintOf, toyChange } from "@kvorum/core";
+import { ALL, type ConditionalRequest, QUORUM, fingerprintOf } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import { expect, test } from "vitest";
 import { patch } from "../mutants/mutant.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";

@@ -4,12 +4,12 @@
  */
 import {
   type Bytes,
+  type ConditionalHandler,
   type ConditionalRequest,
   type ConditionalResult,
-  type ConditionalHandler,
   OUTCOMES,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import type { RegisterAction, Value } from "../history/register-model.ts";
 import type { ScheduledTarget } from "../environment/scheduler.ts";
 import type { SimProcess } from "../environment/sim-member.ts";

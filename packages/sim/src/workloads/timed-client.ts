@@ -13,8 +13,8 @@ import {
   SLOTS,
   slotCursor,
   slotOf,
-  toyChange,
 } from "@kvorum/core";
+import { toyChange } from "@kvorum/core/for-simulator";
 import type { SimCluster } from "../environment/sim-cluster.ts";
 import { NAMESPACE, keyBytes, keyText } from "./key-bytes.ts";
 import { PLAIN } from "./serial-ask.ts";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { allocate } from "./allocator.ts";
 import { clusters, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 
 const copies = fc.integer({ min: 1, max: 7 });
 

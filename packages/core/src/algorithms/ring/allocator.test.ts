@@ -5,7 +5,7 @@ import { allocate } from "./allocator.ts";
 import { sharedCounts, memberAt, row, tally, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf, domainsOf } from "./domains.ts";
 import { fairShares } from "./fair-share.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 
 /**
  * Enumerates every cluster of `members` members with weights 1 and 2 in at most `zonesMax` zones, up to

@@ -4,7 +4,7 @@ import type { PreferenceList } from "../../model/topology.ts";
 import { allocate } from "./allocator.ts";
 import { sharedCounts, memberAt, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import { rebalance } from "./rebalance.ts";
 
 const PARTITIONS = 16_384;

@@ -4,7 +4,7 @@ import { Prng } from "../../base/prng.ts";
 import type { MemberInfo } from "../../model/member.ts";
 import type { Topology } from "../../model/topology.ts";
 import { formTopology } from "./form-topology.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import type { TopologyLists } from "./topology-problems.ts";
 import { topologyDigest, topologyText } from "./topology-text.ts";
 

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { MemberInfo } from "../../model/member.ts";
 import { clusters, memberAt, topologyOf, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import { rebalance } from "./rebalance.ts";
 
 /**

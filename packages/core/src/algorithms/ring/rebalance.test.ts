@@ -4,7 +4,7 @@ import type { PreferenceList } from "../../model/topology.ts";
 import { allocate } from "./allocator.ts";
 import { sharedCounts, memberAt, row, topologyWith } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { candidatesOf } from "./domains.ts";
-import { checkPlacement } from "./placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import { rebalance } from "./rebalance.ts";
 
 function placed(members: readonly MemberInfo[], n = 3): readonly PreferenceList[] {

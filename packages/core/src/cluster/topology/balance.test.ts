@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Topology } from "../../model/topology.ts";
-import { checkPlacement } from "../../algorithms/ring/placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import { row, topologyOf } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { withArrived } from "../../algorithms/ring/placement.ts";
 import { PlacementTargets, balanced, movePlan } from "./balance.ts";

@@ -3,7 +3,7 @@ import { DEFAULT_LIMITS } from "../../model/limits.ts";
 import type { Topology } from "../../model/topology.ts";
 import { memberAt } from "../../fixtures/algorithms/cluster.fixture.ts";
 import { formTopology } from "../../algorithms/ring/form-topology.ts";
-import { checkPlacement } from "../../algorithms/ring/placement-check.ts";
+import { checkPlacement } from "../../fixtures/simulator/placement-check.ts";
 import { fromAll, localMembers, regionNames, regionOf, seenBy } from "../../algorithms/ring/regions.ts";
 import { topologyText } from "../../algorithms/ring/topology-text.ts";
 import { PlacementTargets, balanced } from "./balance.ts";

@@ -3,19 +3,19 @@
  * through `checked`, `sharing`, `clocking`, `queued`, `building`, `replicating` and `ended`. It waits only in
  * `clocking` and `replicating`, unless its key is busy or not cached.
  *
- * | Phase         | The write is waiting for                                   | Run by                          |
- * | ------------- | ---------------------------------------------------------- | ------------------------------- |
- * | `checked`     | nothing: its size, deadline and context are valid          | `writes.ts`                     |
- * | `sharing`     | a clock round that it shares with other writes             | `overwrite-groups.ts`, or       |
- * |               |                                                            | `batch-timestamp.ts`            |
- * | `clocking`    | the clocks of a majority of the replicas                   | `clock-round.ts`                |
- * | `queued`      | earlier writes of its key, so that they start in order     | `writes.ts`                     |
- * | `forwarding`  | another member, which coordinates it                       | `forward-operation.ts`          |
- * | `deciding`    | Paxos, because its key is global, or it is a counted DEL   | `../cas/conditionals.ts`        |
- * | `building`    | the local copy and a timestamp, to build its record        | `put-operation.ts`              |
- * | `replicating` | W members to store the record                              | `replicated-write.ts`           |
- * | `covering`    | W members to store it again, with a wider version vector   | `covering-round.ts`             |
- * | `ended`       | nothing: its result is on the way to the client            |                                 |
+ * | Phase         | The write is waiting for                                   | Run by
+ * | ------------- | ---------------------------------------------------------- | -------------------------
+ * | `checked`     | nothing: its size, deadline and context are valid          | `writes.ts`
+ * | `sharing`     | a clock round that it shares with other writes             | `overwrite-groups.ts`, or
+ * |               |                                                            | `batch-timestamp.ts`
+ * | `clocking`    | the clocks of a majority of the replicas                   | `clock-round.ts`
+ * | `queued`      | earlier writes of its key, so that they start in order     | `writes.ts`
+ * | `forwarding`  | another member, which coordinates it                       | `forward-operation.ts`
+ * | `deciding`    | Paxos, because its key is global, or it is a counted DEL   | `../cas/conditionals.ts`
+ * | `building`    | the local copy and a timestamp, to build its record        | `put-operation.ts`
+ * | `replicating` | W members to store the record                              | `replicated-write.ts`
+ * | `covering`    | W members to store it again, with a wider version vector   | `covering-round.ts`
+ * | `ended`       | nothing: its result is on the way to the client            |
  *
  * This member has stored and sent nothing until `replicating`, so an error before then is definite, unless it
  * comes from another member. A TTL update and a record that Paxos has chosen need no clock round, and go from

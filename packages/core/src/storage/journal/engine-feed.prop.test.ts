@@ -4,7 +4,7 @@ import { keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { DeferredWork } from "../../fixtures/storage/deferred-work.fixture.ts";
 import { NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
-import { MemoryEngine } from "../memory/memory-engine.ts";
+import { MemoryEngine } from "../../fixtures/simulator/memory-engine.ts";
 import { EngineFeed } from "./engine-feed.ts";
 import { CommitGroup } from "./commit-group.ts";
 

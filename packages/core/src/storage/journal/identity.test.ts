@@ -8,7 +8,7 @@ import {
   type DiskImage,
   StorageProcess,
 } from "../../fixtures/storage/journal-crash.fixture.ts";
-import { KEEP_EVERYTHING, KEEP_NOTHING } from "../memory/memory-files.ts";
+import { KEEP_EVERYTHING, KEEP_NOTHING } from "../../fixtures/simulator/memory-files.ts";
 
 const options = { segmentBytesMax: 4096 };
 const own = { format: 19, cluster: "lab", member: 1, createdBy: "kvorum 0.1.0" };

@@ -1,9 +1,9 @@
 import { onTestFinished } from "vitest";
 import { NOOP_HANDLER } from "../../fixtures/storage/journal-crash.fixture.ts";
-import { MemoryFiles } from "../memory/memory-files.ts";
+import { MemoryFiles } from "../../fixtures/simulator/memory-files.ts";
 import type { JournaledStorage } from "./journaled-storage.ts";
 import { openJournaledStorage } from "./journaled-storage-open.ts";
-import { type Defer, MemoryEngine } from "../memory/memory-engine.ts";
+import { type Defer, MemoryEngine } from "../../fixtures/simulator/memory-engine.ts";
 import { storageConformance } from "../../fixtures/storage/storage.conformance.ts";
 
 /** Delivers completions asynchronously and out of call order. */

@@ -8,7 +8,7 @@ import {
 } from "../../fixtures/storage/journal-crash.fixture.ts";
 import { isMarkKey } from "./engine-marks.ts";
 import { segmentNumber, spareName } from "./segment-header.ts";
-import { KEEP_EVERYTHING } from "../memory/memory-files.ts";
+import { KEEP_EVERYTHING } from "../../fixtures/simulator/memory-files.ts";
 
 const OPTIONS = { segmentBytesMax: 1 << 26, groupBytesMax: 1 << 22 };
 
