@@ -6,10 +6,9 @@ import { type SyntaxNode, isNode, lineAt, parse, walk } from "./syntax.ts";
 
 /** The files that search for phrases, and whose text that is. */
 const BOUNDARIES: Readonly<Record<string, string>> = {
-  "packages/cli/src/client/ask.ts": "ioredis and OpenSSL",
+  "packages/cli/src/client/ask.ts": "OpenSSL",
   "packages/cli/src/transfer/formats.ts": "Redis commands in a file to import",
   "packages/cli/src/transfer/redis-source.ts": "Redis, as the source of an import",
-  "packages/client/src/connection.ts": "ioredis",
   "packages/core/src/algorithms/ring/topology-text.ts": "the text of a topology, whose format is versioned",
   "packages/core/src/storage/journal/identity.ts": "the identity file, whose format is versioned",
   "packages/server/src/storage/engine-refusal.ts": "RocksDB",

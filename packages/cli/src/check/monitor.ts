@@ -1,6 +1,6 @@
 /**
- * Reads the output of Redis's `MONITOR`. The reader of ioredis splits arguments at quotes within values, does
- * not decode bytes, and fails if a command arrives together with the `OK`.
+ * Reads the output of Redis's `MONITOR`, which has a line for each command. These lines can be far longer
+ * than those of other replies.
  */
 import type { Duplex } from "node:stream";
 import { getHeapStatistics } from "node:v8";

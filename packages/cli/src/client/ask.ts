@@ -1,4 +1,6 @@
 /** Sends a command to a list of members, one after another, until one answers. */
+import { NOT_RESP } from "@kvorum/client/reply-reader";
+import { CLOSED } from "@kvorum/client/resp-connection";
 import { usesTls } from "./access.ts";
 import { type Connection, PING_MS, Unanswered, UnusableFile, type Reply } from "./connection.ts";
 import { Failover } from "./failover.ts";
@@ -66,13 +68,7 @@ export class Unreachable extends Failure {
     const tried = failures.map(({ message }) => message).join("; ");
     const cause = likelyCause(failures);
     const next = cause === "away" && /ENOTFOUND|EAI_AGAIN/.test(tried) ? UNKNOWN_HOST : NEXT[cause];
-    // The client library takes a reply from an HTTP port for a bug of its own.
-    super(
-      EXIT.unreachable,
-      "UNREACHABLE",
-      `no member responded (${tried.replaceAll(" Please report this.", "")})`,
-      next,
-    );
+    super(EXIT.unreachable, "UNREACHABLE", `no member responded (${tried})`, next);
     this.cause = cause;
   }
 }
@@ -94,13 +90,13 @@ const NEXT = {
   away: "start a local cluster with: kvorum dev; or specify a member with --server HOST:PORT or --config FILE. If the member should already be running, check its log",
 };
 
-/** Classifies errors by their messages, because ioredis and OpenSSL have no codes for most of them. */
+/** Classifies errors by their messages, because OpenSSL has no codes for most of them. */
 function likelyCause(failures: readonly (Unanswered | Failure)[]): keyof typeof NEXT {
   if (failures.some(({ code }) => code === "LOADING")) return "loading";
   if (usesTls() && failures.some(({ cause }) => cause instanceof UnusableFile)) return "invalid-certificate";
   const tried = failures.map(({ cause }) => errorMessageOf(cause)).join("; ");
-  if (tried.includes("Unknown RESP type")) return "other-port";
-  if (!usesTls()) return /Connection is closed|ECONNRESET/.test(tried) ? "needs-tls" : "away";
+  if (tried.includes(NOT_RESP)) return "other-port";
+  if (!usesTls()) return tried.includes(CLOSED) || tried.includes("ECONNRESET") ? "needs-tls" : "away";
   if (tried.includes("certificate required")) return "needs-certificate";
   if (tried.includes("altnames")) return "other-name";
   if (/unable to (verify|get)|self.signed|signature failure/.test(tried)) return "other-authority";

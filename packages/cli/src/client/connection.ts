@@ -1,10 +1,11 @@
 /** A RESP connection to one member. */
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
-import type { SingleConnection } from "@kvorum/client/single-connection";
 import { addressAttemptMs } from "@kvorum/client/name-lookup";
 import { OUTCOMES, errorCodeOf } from "@kvorum/core/for-clients";
 import { parseAddress } from "@kvorum/server";
+import { ErrorReply } from "@kvorum/client/reply-reader";
+import { RespConnection, names } from "@kvorum/client/resp-connection";
 import { EXIT, Failure, errorMessageOf, type ExitCode, refusal } from "../shell/failure.ts";
 import { type Access, currentAccess, repairAccess } from "./access.ts";
 
@@ -32,14 +33,13 @@ export class UnusableFile extends Error {}
 export class Unanswered extends Error {
   /** Whether the member may have received the command. */
   readonly sent: boolean;
-  /** The error of the socket, the client library or the member, or a `ReplyTimeout` or an `UnusableFile`. */
+  /** The error of the socket or the member, or a `ReplyTimeout` or an `UnusableFile`. */
   override readonly cause: unknown;
 
   constructor(server: string, cause: unknown, sent: boolean) {
     super(`${server}: ${errorMessageOf(cause)}`);
     this.name = "Unanswered";
-    // An ioredis error lists the command's arguments, perhaps with the password, so keep only its text.
-    this.cause = isErrorReply(cause) ? Object.assign(new Error(cause.message), { name: cause.name }) : cause;
+    this.cause = cause;
     this.sent = sent;
   }
 
@@ -50,17 +50,17 @@ export class Unanswered extends Error {
 
   /** The code of the member's error reply to the login or the first ping, such as `LOADING`, or "". */
   get code(): string {
-    return isErrorReply(this.cause) ? errorCodeOf(this.cause.message) : "";
+    return this.cause instanceof ErrorReply ? errorCodeOf(this.cause.message) : "";
   }
 }
 
 export class Connection {
   readonly server: string;
-  readonly #redis: SingleConnection;
+  readonly #resp: RespConnection;
 
-  private constructor(server: string, redis: SingleConnection) {
+  private constructor(server: string, resp: RespConnection) {
     this.server = server;
-    this.#redis = redis;
+    this.#resp = resp;
   }
 
   /**
@@ -85,27 +85,23 @@ export class Connection {
   ): Promise<Connection> {
     const address = parseAddress(server);
     if (address === null) throw new Unanswered(server, "invalid address", false);
-    const { names, singleConnection } = await import("@kvorum/client/single-connection");
-    const redis = singleConnection(address, { tls: tls ?? undefined, protocol: 2 });
     const isName = isIP(address.host) === 0;
-    let cause: unknown;
-    redis.on("error", (error) => (cause = error));
-    const connection = new Connection(server, redis);
+    let resp: RespConnection | undefined;
     try {
       // The resolver has its own timeouts. A slow name server must not make a member look unresponsive.
       if (isName) await names.resolve(address.host);
+      resp = new RespConnection(address, tls ?? undefined);
       // The first address of a name may be one that drops all packets.
-      await within(pingMs + (isName ? addressAttemptMs() : 0), redis.connect());
+      await within(pingMs + (isName ? addressAttemptMs() : 0), resp.opened);
       if (credentials !== null)
-        await within(authTimeoutMs, redis.call("AUTH", credentials.user, credentials.password));
-      await within(pingMs, redis.ping());
-      return connection;
+        await within(authTimeoutMs, resp.call("AUTH", credentials.user, credentials.password));
+      await within(pingMs, resp.call("PING"));
+      return new Connection(server, resp);
     } catch (error) {
-      connection.close();
-      if (isErrorReply(error) && isDenial({ code: errorCodeOf(error.message) }))
+      resp?.close();
+      if (error instanceof ErrorReply && isDenial({ code: errorCodeOf(error.message) }))
         throw failureOf(error.message);
-      // Prefer the error from the `error` event: the rejection only says that the connection is closed.
-      throw new Unanswered(server, cause ?? error, false);
+      throw new Unanswered(server, error, false);
     }
   }
 
@@ -120,31 +116,26 @@ export class Connection {
   }
 
   /** Sends a command. Rejects with `Unanswered`, or with a `Failure` for an error reply. */
-  async call(timeoutMs: number, name: string, ...words: (string | Buffer)[]): Promise<Reply> {
-    try {
-      return replyOf(await within(timeoutMs, this.#redis.callBuffer(name, ...words)));
-    } catch (error) {
-      if (isErrorReply(error)) throw failureOf(error.message);
-      throw new Unanswered(this.server, error, true);
-    }
+  async call(timeoutMs: number, ...words: Words): Promise<Reply> {
+    const [reply = null] = await this.pipeline(timeoutMs, [words]);
+    if (reply instanceof Failure) throw reply;
+    return reply;
   }
 
   /** Sends all commands at once. Error replies become `Failure` results. Rejects with `Unanswered`. */
   async pipeline(timeoutMs: number, commands: readonly Words[]): Promise<(Reply | Failure)[]> {
-    const pipeline = this.#redis.pipeline();
-    for (const [name, ...words] of commands) pipeline.callBuffer(name, ...words);
     try {
-      return ((await within(timeoutMs, pipeline.exec())) ?? []).map(([error, reply]) => {
-        if (error !== null && error.name !== "ReplyError") throw error;
-        return error === null ? replyOf(reply) : failureOf(error.message);
-      });
+      const replies = await within(timeoutMs, this.#resp.send(commands));
+      return replies.map((reply) =>
+        reply instanceof ErrorReply ? failureOf(reply.message) : replyOf(reply),
+      );
     } catch (error) {
       throw new Unanswered(this.server, error, true);
     }
   }
 
   close(): void {
-    this.#redis.disconnect();
+    this.#resp.close();
   }
 }
 
@@ -172,10 +163,6 @@ export function isLoginFailure({ code }: Pick<Failure, "code">): boolean {
 /** Whether a member rejected the credentials or the certificate, or the user lacks a permission. */
 export function isDenial({ code }: Pick<Failure, "code">): boolean {
   return isLoginFailure({ code }) || code === "NOPERM" || code === "REVOKED";
-}
-
-function isErrorReply(error: unknown): error is Error {
-  return error instanceof Error && error.name === "ReplyError";
 }
 
 /** Converts a RESP error into a `Failure`, whose exit code comes from `OUTCOMES`. */
@@ -210,7 +197,6 @@ function nextOf(exitCode: ExitCode): string {
 
 function replyOf(value: unknown): Reply {
   if (value === null || typeof value === "number" || Buffer.isBuffer(value)) return value;
-  if (typeof value === "string") return Buffer.from(value);
   if (Array.isArray(value)) return value.map(replyOf);
   throw refusal("REPLY", `the member sent an unexpected reply type (${typeof value})`);
 }

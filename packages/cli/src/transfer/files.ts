@@ -62,7 +62,7 @@ export async function exportKeys(
       else
         await terminal.drain(
           Buffer.concat(
-            states.flatMap(({ key, values }) => values.slice(-1).flatMap((value) => respOf(key, value))),
+            states.flatMap(({ key, values }) => values.slice(-1).map((value) => respOf(key, value))),
           ),
         );
       keys += states.length;

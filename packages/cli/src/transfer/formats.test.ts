@@ -1,7 +1,8 @@
 import { Readable } from "node:stream";
 import { encodeItems } from "@kvorum/core";
 import { expect, test } from "vitest";
-import { lineOf, markerOf, readStates, respCommand, respOf } from "./formats.ts";
+import { encodeCommands } from "@kvorum/client/resp-connection";
+import { lineOf, markerOf, readStates, respOf } from "./formats.ts";
 import type { KeyState, Value } from "./key-writer.ts";
 
 const EVERY_BYTE = Buffer.from(Array.from({ length: 256 }, (_, byte) => byte));
@@ -52,7 +53,7 @@ test.each([1, 7, 10_000])("exported data is imported unchanged, in chunks of %i 
 
 test.each([
   ["ndjson", PLAIN.map((state) => Buffer.from(lineOf(state)))],
-  ["resp", PAIRS.map(([key, value]) => Buffer.concat(respOf(key, value)))],
+  ["resp", PAIRS.map(([key, value]) => respOf(key, value))],
 ])("an export as %s is rejected if any part of it is missing", async (format, entries) => {
   const [begin, end] = [markerOf(format), markerOf(format, entries.length)];
   const whole = Buffer.concat([begin, ...entries, end]);
@@ -111,7 +112,7 @@ const LATER = '{"export":"begin","version":2,"compressed":true}';
 
 test.each([
   ["ndjson", `${LATER}\n${LINE}\n`],
-  ["resp", Buffer.concat(respCommand(["ECHO", LATER])).toString() + COMMAND],
+  ["resp", encodeCommands([["ECHO", LATER]]).toString() + COMMAND],
 ])("an export as %s of a later version is refused before its first key", async (_, text) => {
   const states: KeyState[] = [];
   await expect(parsed(Buffer.from(text), 1_000, states)).rejects.toMatchObject({

@@ -13,6 +13,7 @@ import { VALUE_BYTES_CEILING } from "@kvorum/core/for-clients";
 import { decodePayload, encodePayload } from "@kvorum/server/dump-payload";
 import { TextError, textOf } from "@kvorum/server/text-files";
 import * as z from "zod";
+import { encodeCommands } from "@kvorum/client/resp-connection";
 import { keyCount } from "../output/key-count.ts";
 import { jsonKey, jsonValue, shownText } from "../output/printable.ts";
 import { EXIT, Failure, usage, errorMessageOf } from "../shell/failure.ts";
@@ -43,23 +44,15 @@ type Marker = z.infer<typeof marker>;
 /** The first entry of an export or, with `keys`, the last. In RESP it is an `ECHO`, which Redis accepts. */
 export function markerOf(format: string, keys?: number): Buffer {
   const text = JSON.stringify(keys === undefined ? { export: "begin" } : { export: "end", keys });
-  return format === "resp" ? Buffer.concat(respCommand(["ECHO", text])) : Buffer.from(`${text}\n`);
+  return format === "resp" ? encodeCommands([["ECHO", text]]) : Buffer.from(`${text}\n`);
 }
 
-export function respOf(key: Buffer, value: Value): Buffer[] {
+export function respOf(key: Buffer, value: Value): Buffer {
   const command =
     value.type === "string"
       ? setCommand(key, value)
       : ["RESTORE", key, String(value.expiryMs), encodePayload(value), "REPLACE", "ABSTTL"];
-  return respCommand(command);
-}
-
-export function respCommand(command: readonly (string | Uint8Array)[]): Buffer[] {
-  const words = command.map((word) => Buffer.from(word));
-  return [
-    Buffer.from(`*${words.length}\r\n`),
-    ...words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, CRLF]),
-  ];
+  return encodeCommands([command]);
 }
 
 const CRLF = Buffer.from("\r\n");

@@ -4,10 +4,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { SLOTS, type SlotRange, slotOf } from "@kvorum/core";
 import { errorCodeOf } from "@kvorum/core/for-clients";
 import * as z from "zod";
+import { ErrorReply, InvalidReply } from "@kvorum/client/reply-reader";
+import { RespConnection } from "@kvorum/client/resp-connection";
 import type { Words } from "../client/connection.ts";
 import { EXIT, Failure, usage, errorMessageOf, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
-import { ErrorReply, InvalidReply, RedisConnection } from "./redis-connection.ts";
 import { SourceThrottle } from "./source-throttle.ts";
 
 export interface RedisAddress {
@@ -97,6 +98,12 @@ export async function layoutOf(nodes: readonly RedisNode[]): Promise<string> {
   return layouts.map(({ text }) => text).join("\n");
 }
 
+const REPLY_MS = 30_000;
+
+function connectionTo(address: RedisAddress): RespConnection {
+  return new RespConnection(address, address.isSecure ? {} : undefined);
+}
+
 /** A connection to one Redis server. Methods reject with the code `SOURCE` if starting over may help. */
 export class RedisNode {
   readonly throttle = new SourceThrottle();
@@ -105,10 +112,10 @@ export class RedisNode {
   isCluster = false;
   readonly #address: RedisAddress;
   readonly #slots: SlotRange[];
-  readonly #redis: RedisConnection;
+  readonly #redis: RespConnection;
   readonly #notify: (line: string) => void;
   readonly #keepAlive = setInterval(() => void this.info("cluster").catch(() => null), KEEP_ALIVE_MS);
-  #listener: RedisConnection | null = null;
+  #listener: RespConnection | null = null;
   #database = 0;
   #isReplica = false;
   #hasFieldTtls = true;
@@ -144,7 +151,7 @@ export class RedisNode {
     this.#notify = notify;
     this.#slots = slots;
     this.#address = address;
-    this.#redis = new RedisConnection(address);
+    this.#redis = connectionTo(address);
   }
 
   get title(): string {
@@ -181,7 +188,7 @@ export class RedisNode {
 
   /** Pipelines optional commands. A reply is null if Redis lacks or forbids the command. */
   async askEach(commands: readonly Words[]): Promise<unknown[]> {
-    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
+    return (await this.#send(this.#redis, commands)).map((reply) => {
       if (!(reply instanceof ErrorReply)) return reply;
       if (TRANSIENT.test(reply.message)) throw this.#failure(reply);
       return null;
@@ -321,7 +328,8 @@ export class RedisNode {
   async watch(onChanged: (keys: readonly Buffer[] | null) => void): Promise<void> {
     const listener = await this.#openListener();
     const id = String(await this.#call(COUNT, ["CLIENT", "ID"], listener));
-    listener.onMessage = (keys) => onChanged(BYTES_LIST.safeParse(keys).data ?? null);
+    listener.onPush = (message) => onChanged(BYTES_LIST.safeParse(message[2]).data ?? null);
+    void listener.ended.then(() => onChanged(null));
     await this.#call(z.unknown(), ["SUBSCRIBE", "__redis__:invalidate"], listener);
     await this.#call(TEXT, ["CLIENT", "TRACKING", "ON", "REDIRECT", id, "BCAST"]);
   }
@@ -340,7 +348,7 @@ export class RedisNode {
 
   /** The reply to a command on a key of the wrong type is undefined. */
   async pipeline(commands: readonly Words[]): Promise<unknown[]> {
-    return (await this.#guarded(this.#redis.send(commands))).map((reply) => {
+    return (await this.#send(this.#redis, commands)).map((reply) => {
       if (!(reply instanceof ErrorReply)) return reply;
       if (reply.message.startsWith("WRONGTYPE")) return undefined;
       throw this.#failure(reply);
@@ -384,31 +392,39 @@ export class RedisNode {
     await this.ask(z.unknown(), "CLIENT", "NO-TOUCH", "ON");
   }
 
-  async #openListener(): Promise<RedisConnection> {
-    const listener = (this.#listener = new RedisConnection(this.#address));
+  async #openListener(): Promise<RespConnection> {
+    const listener = (this.#listener = connectionTo(this.#address));
     await this.#logIn(listener);
     await this.#call(TEXT, ["INFO", "cluster"], listener);
     return listener;
   }
 
-  async #logIn(connection: RedisConnection): Promise<void> {
+  async #logIn(connection: RespConnection): Promise<void> {
     const { username, password } = this.#address;
     if (username === "" && password === "") return;
     const command: Words = username === "" ? ["AUTH", password] : ["AUTH", username, password];
-    const [reply] = await this.#guarded(connection.send([command]));
+    const [reply] = await this.#send(connection, [command]);
     // REDISCLI_AUTH may be set for another server, so a password that is not needed is no error.
     if (reply instanceof ErrorReply && !/no password is set|without any password/.test(reply.message))
       throw this.#failure(reply);
   }
 
   async #call<Result>(shape: z.ZodType<Result>, command: Words, connection = this.#redis): Promise<Result> {
-    const [reply] = await this.#guarded(connection.send([command]));
+    const [reply] = await this.#send(connection, [command]);
     if (reply instanceof ErrorReply) throw this.#failure(reply);
     return this.parsed(shape, reply, command[0]);
   }
 
-  #guarded<Result>(promise: Promise<Result>): Promise<Result> {
-    return promise.catch((error: unknown) => Promise.reject(this.#failure(error)));
+  async #send(connection: RespConnection, commands: readonly Words[]): Promise<unknown[]> {
+    const giveUp = (): void => connection.close(new Error(`no response within ${REPLY_MS / 1_000} s`));
+    const timer = setTimeout(giveUp, REPLY_MS);
+    try {
+      return await connection.send(commands);
+    } catch (error) {
+      throw this.#failure(error);
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   #failure(error: unknown): Failure {

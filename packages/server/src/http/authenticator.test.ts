@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { untilTrue } from "@kvorum/testkit";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { ReplyReader } from "../protocol/reply-reader.ts";
+import { ReplyReader } from "@kvorum/client/reply-reader";
 import { ReplyWriter } from "../protocol/reply-writer.ts";
 import { TestClient, settle } from "../fixtures/resp/resp-server.fixture.ts";
 import { answerTo, get, head, problemOf, raw, startHttp } from "../fixtures/http/http-server.fixture.ts";
@@ -24,25 +24,17 @@ function batch(port: number, body: unknown): Promise<Response> {
   });
 }
 
-test("replies are parsed correctly wherever they are split", () => {
-  const text = "%2\r\n+a\r\n*3\r\n$4\r\nx\r\ny\r\n:-7\r\n_\r\n$1\r\nb\r\n#t\r\n-ERR no\r\n$0\r\n\r\n";
-  const wanted = [{ a: [Buffer.from("x\r\ny"), -7, null], b: true }, { text: "ERR no" }, Buffer.alloc(0)];
-  for (let size = 1; size <= text.length; size++) {
-    const reader = new ReplyReader();
-    const pieces = text.match(new RegExp(`.{1,${size}}`, "gs")) ?? [];
-    expect(pieces.flatMap((piece) => reader.push(Buffer.from(piece)))).toEqual(wanted);
-  }
-});
-
 test("a large value is copied only once on its way from a reply to an HTTP response", () => {
   const value = Buffer.alloc(MIB, "v");
   const writer = new ReplyWriter().begin(3);
   writer.value({ value, context: "after the value" });
   const reply = Buffer.from(writer.bytes.buffer, writer.from, writer.end - writer.from);
   expect(reply.buffer.byteLength).toBeLessThan(1.1 * MIB);
-  const reader = new ReplyReader();
+  const replies: unknown[] = [];
+  const reader = new ReplyReader((each) => replies.push(each));
   const pieces = [reply.subarray(0, 1_000), reply.subarray(1_000, MIB), reply.subarray(MIB)];
-  const [read] = pieces.flatMap((piece) => reader.push(piece)) as { value: Buffer }[];
+  for (const piece of pieces) reader.push(piece);
+  const [read] = replies as { value: Buffer }[];
   expect(read?.value.equals(value)).toBe(true);
   expect(read?.value.buffer === reply.buffer).toBe(true);
 });

@@ -7,13 +7,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { Duplex } from "node:stream";
 import { type Bytes, type MemberApi, type NamespaceId, isDeletedNamespace } from "@kvorum/core";
+import { ErrorReply, type ReadReply, ReplyReader } from "@kvorum/client/reply-reader";
 import type { AuditLog } from "../access/audit-log.ts";
 import type { PasswordAuthenticator } from "../access/password-authenticator.ts";
 import type { User, Users } from "../access/users.ts";
 import { BudgetAccounts, type MemoryBudgets, type BudgetHolder } from "../admission/memory.ts";
 import type { CloseReason } from "../admission/disconnects.ts";
 import { ByteCollector } from "../protocol/byte-collector.ts";
-import { ErrorReply, type ReadReply, ReplyReader } from "../protocol/reply-reader.ts";
 import { PAGE_BYTES } from "../protocol/reply-writer.ts";
 import { queueLargeReply } from "./large-replies.ts";
 import { HttpProblem } from "./problem.ts";
@@ -64,7 +64,8 @@ export class HttpSession implements BudgetHolder {
   readonly #socket: Socket;
   readonly #accounts: BudgetAccounts;
   readonly #pipe: Duplex;
-  readonly #reader = new ReplyReader();
+  readonly #replies: ReadReply[] = [];
+  readonly #reader = new ReplyReader((reply) => this.#replies.push(reply));
   /** The callers that wait for replies, in the order of their commands. */
   readonly #waiting: ((reply: ReadReply) => void)[] = [];
   /** The namespace that the connection has asked for, and the reply to that `KV.USE`. */
@@ -142,9 +143,9 @@ export class HttpSession implements BudgetHolder {
     const refusal = await used;
     if (refusal instanceof ErrorReply && refusal !== LOST) {
       this.#namespace = null;
-      throw HttpProblem.of(refusal.text);
+      throw HttpProblem.of(refusal.message);
     }
-    if (reply instanceof ErrorReply) throw HttpProblem.of(reply.text, WRITES.has(words[0]));
+    if (reply instanceof ErrorReply) throw HttpProblem.of(reply.message, WRITES.has(words[0]));
     return reply;
   }
 
@@ -182,7 +183,7 @@ export class HttpSession implements BudgetHolder {
         this.#frontend.onInput();
       };
       this.#refuseBody = end;
-      if (this.#pipe.destroyed) end(HttpProblem.of(CLOSED.text));
+      if (this.#pipe.destroyed) end(HttpProblem.of(CLOSED.message));
       else request.on("data", onData).on("end", onEnd);
     });
   }
@@ -217,7 +218,8 @@ export class HttpSession implements BudgetHolder {
     const bytes = chunk.buffer.byteLength;
     const isLarge = bytes > PAGE_BYTES;
     // The connection reuses its small buffers, but never the page of a large reply.
-    for (const reply of this.#reader.push(isLarge ? chunk : Buffer.from(chunk))) {
+    this.#reader.push(isLarge ? chunk : Buffer.from(chunk));
+    for (const reply of this.#replies.splice(0)) {
       const resume = this.#waiting.shift();
       if (!isLarge) resume?.(reply);
       else
@@ -232,7 +234,7 @@ export class HttpSession implements BudgetHolder {
   #onPipeClosed(): void {
     this.#accounts.unfinished.set(0);
     this.#accounts.unsent.set(0);
-    this.#refuseBody?.(HttpProblem.of(CLOSED.text));
+    this.#refuseBody?.(HttpProblem.of(CLOSED.message));
     for (const resume of this.#waiting.splice(0)) resume(LOST);
     this.leave(true);
   }
