@@ -73,6 +73,9 @@ export async function bundleConsole(root) {
   for (const { path, contents } of outputFiles) save(`${path}.gz`, gzipSync(contents, { level: 9 }));
   for (const name of ["index.html", "icon.svg"])
     save(join(target, `${name}.gz`), gzipSync(readFileSync(join(source, name))));
+  const runbooks = join(root, "docs", "runbooks");
+  for (const name of readdirSync(runbooks))
+    save(join(target, `${name}.gz`), gzipSync(readFileSync(join(runbooks, name))));
   save(join(target, "LICENSES.txt"), Buffer.from(licences.join("\n\n")));
 }
 

@@ -4,10 +4,14 @@
  */
 import type { AdminAnswers } from "@kvorum/server/admin-answers";
 import { useEffect, useState } from "preact/hooks";
-import { base64Of } from "./text.ts";
+import { base64Of, bytesOf } from "./text.ts";
 
 export type Overview = AdminAnswers["OVERVIEW"];
 export type Member = Overview["members"][number];
+
+export function nameOf(overview: Overview | null, id: number): string {
+  return overview?.members.find((member) => member.id === id)?.name ?? `member ${id}`;
+}
 
 /** A failed request. `status` is 0 if there was no response. */
 export class ApiError extends Error {
@@ -26,6 +30,8 @@ export const credentials = {
   header: (): string | null => sessionStorage.getItem(STORAGE_KEY),
   save: (user: string, password: string): void =>
     sessionStorage.setItem(STORAGE_KEY, `Basic ${base64Of(new TextEncoder().encode(`${user}:${password}`))}`),
+  user: (): string | undefined =>
+    new TextDecoder().decode(bytesOf(credentials.header()?.split(" ")[1] ?? "")).split(":")[0] || undefined,
   clear: (): void => sessionStorage.removeItem(STORAGE_KEY),
 };
 
@@ -52,8 +58,23 @@ export async function request<T>(path: string, timeoutMs: number, body?: object)
   }
 }
 
+const READ_TIMEOUT_MS = 30_000;
+
+/** Reads `path` once, and again whenever `reads` changes. Null until the first result. */
+export function useRead<T>(path: string, reads = 0): { result: T | ApiError; atMs: number } | null {
+  const [read, setRead] = useState<{ result: T | ApiError; atMs: number } | null>(null);
+  useEffect(() => {
+    let isWanted = true;
+    void request<T>(path, READ_TIMEOUT_MS).then(
+      (result) => isWanted && setRead({ result, atMs: Date.now() }),
+    );
+    return () => void (isWanted = false);
+  }, [path, reads]);
+  return read;
+}
+
 export interface Polled<T> {
-  /** The latest result, which is stale if `error` is set. */
+  /** The latest result, which is stale if `error` is set. Null again if the user may no longer see it. */
   readonly data: T | null;
   readonly error: ApiError | null;
   /** The age of `data` when the latest request ended. */
@@ -86,7 +107,11 @@ export function usePolled<T>(path: string, pauseMs: (data: T) => number): Polled
       // The timeout adapts to the response time, so that a slow member does not time out.
       const nextTimeoutMs = Math.min(TIMEOUT_MS_MAX, Math.max(TIMEOUT_MS_MIN, 3 * (nowMs - startMs)));
       if (result instanceof ApiError) {
-        setPolled(({ data }) => ({ data, error: result, ageMs: nowMs - lastSuccessMs }));
+        setPolled(({ data }) => ({
+          data: result.status === 403 ? null : data,
+          error: result,
+          ageMs: nowMs - lastSuccessMs,
+        }));
         if (!NOT_RETRIED.has(result.status))
           schedule(result.status === 403 ? 10 * RETRY_MS : RETRY_MS, nextTimeoutMs);
       } else {

@@ -22,9 +22,7 @@ export function ClusterPage({ overview }: { overview: Overview }): JSX.Element {
   return (
     <>
       <Findings findings={findings} isCompact={hasRegions} />
-      {(moves !== null || findings.progress.length > 0) && (
-        <Changes moves={moves} progress={findings.progress} />
-      )}
+      {(moves !== null || findings.progress.length > 0) && <Changes overview={overview} />}
       {hasRegions && (
         <div class="regions">
           <RegionMap overview={overview} selected={selected} select={select} />
@@ -104,13 +102,7 @@ function Findings({
 }
 
 /** Joins, moves and other changes that are proceeding normally. */
-function Changes({
-  moves,
-  progress,
-}: {
-  moves: Overview["moves"];
-  progress: readonly string[];
-}): JSX.Element {
+function Changes({ overview: { moves, copied, findings } }: { overview: Overview }): JSX.Element {
   const aside = moves !== null && (
     <span class="muted">
       {pluralize(moves.moving, "partition")} {moves.awaited.length > 0 ? "pending" : "moving"}
@@ -118,9 +110,9 @@ function Changes({
   );
   return (
     <Card title="In progress" aside={aside}>
-      {moves !== null && <Moves moves={moves} />}
+      {moves !== null && <Moves moves={moves} copied={copied} />}
       <ul class="findings">
-        {progress.map((text) => (
+        {findings.progress.map((text) => (
           <li>
             <Icon severity="info" />
             <Prose text={text} />
@@ -133,11 +125,27 @@ function Changes({
 
 const TRANSFERS_MAX = 12;
 
-function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Element {
-  const { replicas, bytes, minDurationMs, isPaused, awaited } = moves;
-  // Members report only the remaining work, so progress is measured against the highest count seen.
-  const peak = useRef(1);
-  peak.current = Math.max(peak.current, replicas);
+function Moves({
+  moves,
+  copied,
+}: {
+  moves: NonNullable<Overview["moves"]>;
+  copied: Overview["copied"];
+}): JSX.Element {
+  const { replicas, minDurationMs, isPaused, awaited } = moves;
+  // The count of replicas falls only when a whole batch has moved, so the bytes are used where they are known.
+  // Both are estimates, and the bar keeps the best that it has shown.
+  const seen = useRef({ replicas: 1, share: 0 });
+  if (replicas > seen.current.replicas) seen.current = { replicas, share: 0 };
+  const byBytes = copied === null ? 0 : copied.bytes / (copied.bytes + copied.remainingBytes);
+  const share = (seen.current.share = Math.max(
+    seen.current.share,
+    byBytes,
+    1 - replicas / seen.current.replicas,
+  ));
+  const bytes =
+    copied?.remainingBytes ??
+    Math.min(moves.bytes, (moves.bytes / replicas) * seen.current.replicas * (1 - share));
   const transfers = moves.members
     .filter(({ partitions, goal }) => partitions !== goal)
     .toSorted((a, b) => b.goal - b.partitions - (a.goal - a.partitions));
@@ -145,13 +153,15 @@ function Moves({ moves }: { moves: NonNullable<Overview["moves"]> }): JSX.Elemen
   const sentences = [
     replicas === 0
       ? "All replicas have been copied. The previous owners are handing over their remaining writes."
-      : `${pluralize(replicas, "replica")} left to copy: about ${bytesText(bytes)}${time}.`,
+      : share === 1
+        ? `The data has been copied. ${pluralize(replicas, "replica")} left to verify.`
+        : `${pluralize(replicas, "replica")} left to copy: about ${bytesText(bytes)}${time}.`,
     awaited.length > 0 ? `Waiting for ${awaited.join(", ")}.` : "",
     isPaused ? "Moves are paused. To resume: kvorum moves resume" : "",
   ];
   return (
     <>
-      <progress aria-label="Replicas copied" max={peak.current} value={peak.current - replicas} />
+      <progress aria-label="Replicas copied" max={1} value={share} />
       <p>
         <Prose text={sentences.join(" ")} />
       </p>

@@ -105,6 +105,33 @@ export function Figure(props: {
   );
 }
 
+/** A command, or a link to a runbook. Members serve the runbooks, so that they need no internet access. */
+function Reference({ text }: { text: string }): JSX.Element {
+  return text.startsWith("docs/") ? (
+    <a href={text.slice("docs/".length)} target="_blank">
+      {text}
+    </a>
+  ) : (
+    <code class="command">{text}</code>
+  );
+}
+
+/** A list of the namespaces, or a text field for a user who may not list them. */
+export function NamespaceField(props: { names: readonly string[] | undefined; value: string }): JSX.Element {
+  const { names, value } = props;
+  if (names === undefined)
+    return (
+      <input key={value} name="namespace" aria-label="Namespace" defaultValue={value} size={10} required />
+    );
+  return (
+    <select key={value} name="namespace" aria-label="Namespace">
+      {names.map((name) => (
+        <option selected={name === value}>{name}</option>
+      ))}
+    </select>
+  );
+}
+
 const PROSE_CHARS_MAX = 400;
 
 /** Text with highlighted commands, which can be selected with one click. Long member lists are collapsed. */
@@ -114,7 +141,7 @@ export function Prose({ text }: { text: string }): JSX.Element {
   const shown = isCollapsed ? text.replaceAll(/((?:[^\s,]+, ){4})(?:[^\s,]+, ){4,}/g, "$1…, ") : text;
   return (
     <span>
-      {splitCommands(shown).map((part, at) => (at % 2 === 1 ? <code class="command">{part}</code> : part))}{" "}
+      {splitCommands(shown).map((part, at) => (at % 2 === 1 ? <Reference text={part} /> : part))}{" "}
       {shown !== text && (
         <button class="link" onClick={() => setExpanded(true)}>
           Show all

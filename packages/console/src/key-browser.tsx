@@ -2,9 +2,10 @@
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, type Overview, request } from "./api.ts";
-import { Card, Status, fieldOf } from "./components.tsx";
+import { Card, NamespaceField, Status, fieldOf } from "./components.tsx";
 import { KeyTable } from "./key-table.tsx";
 import { TYPE_NAMES, base64Of, pluralize, prefixPattern } from "./text.ts";
+import { RecentConflicts } from "./ledger.tsx";
 
 type Query = Readonly<Record<"namespace" | "prefix" | "type" | "cursor", string>>;
 
@@ -48,9 +49,9 @@ interface KeyBrowserProps {
 }
 
 export function KeyBrowser({ fragment, overview }: KeyBrowserProps): JSX.Element {
-  const namespaces = overview?.namespaces.map(({ name }) => name) ?? [];
+  const namespaces = overview?.namespaces.map(({ name }) => name);
   const query: Query = {
-    namespace: namespaces[0] ?? "default",
+    namespace: namespaces?.[0] ?? "default",
     prefix: "",
     type: "",
     cursor: "0",
@@ -81,15 +82,7 @@ export function KeyBrowser({ fragment, overview }: KeyBrowserProps): JSX.Element
       >
         <label>
           Namespace
-          {overview === null ? (
-            <input name="namespace" defaultValue={query.namespace} required />
-          ) : (
-            <select name="namespace">
-              {namespaces.map((name) => (
-                <option selected={name === query.namespace}>{name}</option>
-              ))}
-            </select>
-          )}
+          <NamespaceField names={namespaces} value={query.namespace} />
         </label>
         <label>
           Type
@@ -114,6 +107,11 @@ export function KeyBrowser({ fragment, overview }: KeyBrowserProps): JSX.Element
         <button class="primary">Search</button>
       </form>
       <Results key={`${linkTo(query)} ${searches}`} query={query} nowMs={overview?.nowMs ?? Date.now()} />
+      <RecentConflicts
+        key={`${query.namespace} ${searches}`}
+        namespace={query.namespace}
+        overview={overview}
+      />
     </>
   );
 }

@@ -4,7 +4,7 @@ import type { KeySummary } from "@kvorum/server/key-answer";
 import type { JSX } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, request } from "./api.ts";
-import { Table } from "./components.tsx";
+import { Status, Table } from "./components.tsx";
 import { TYPE_NAMES, keyLink, printable } from "./text.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -14,13 +14,13 @@ const READERS = 3;
 /** `keys` are in Base64, and `nowMs` is the cluster's time. */
 export function KeyTable(props: { namespace: string; keys: readonly string[]; nowMs: number }): JSX.Element {
   const { namespace, keys, nowMs } = props;
-  const [summaries, setSummaries] = useState(new Map<string, KeySummary | ApiError>());
+  const [summaries, setSummaries] = useState(new Map<string, KeySummary | ApiError | null>());
   useEffect(() => {
     const queue = [...keys];
     const read = async (): Promise<void> => {
       for (let key = queue.shift(); key !== undefined; key = queue.shift()) {
         const path = `v1/console/key-summary?${new URLSearchParams({ namespace, key })}`;
-        const entry = [key, await request<KeySummary>(path, TIMEOUT_MS)] as const;
+        const entry = [key, await request<KeySummary | null>(path, TIMEOUT_MS)] as const;
         // Each request with a revoked password would count as a failed login.
         if (entry[1] instanceof ApiError && entry[1].status === 401) queue.length = 0;
         setSummaries((before) => new Map([...before, entry]));
@@ -40,7 +40,7 @@ export function KeyTable(props: { namespace: string; keys: readonly string[]; no
   );
 }
 
-function cellsOf(summary: KeySummary | ApiError | undefined, nowMs: number): (JSX.Element | string)[] {
+function cellsOf(summary: KeySummary | ApiError | null | undefined, nowMs: number): (JSX.Element | string)[] {
   if (summary === undefined) return ["…", "", ""];
   if (summary === null) return [<span class="muted">deleted</span>, "", ""];
   if (summary instanceof ApiError)
@@ -51,10 +51,10 @@ function cellsOf(summary: KeySummary | ApiError | undefined, nowMs: number): (JS
       "",
       "",
     ];
-  const { type, bytes, expiresMs } = summary;
+  const { type, bytes, expiresMs, values } = summary;
   const ttl = expiresMs > nowMs ? durationText(expiresMs - nowMs) : "expired";
   return [
-    TYPE_NAMES[type] ?? type,
+    values > 1 ? <Status severity="warning">{values} siblings</Status> : (TYPE_NAMES[type] ?? type),
     bytesText(bytes),
     expiresMs === 0 ? <span class="muted">none</span> : ttl,
   ];

@@ -1,7 +1,7 @@
 /** The console's application shell: login, routing, and connection errors. */
 import { durationText } from "@kvorum/server/findings/units";
 import { type JSX, render } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { type Overview, type Polled, credentials, usePolled } from "./api.ts";
 import { ClusterPage } from "./cluster-page.tsx";
 import { DevControls } from "./dev-controls.tsx";
@@ -9,56 +9,87 @@ import { KeyBrowser } from "./key-browser.tsx";
 import { KeyPage } from "./key-page.tsx";
 import { MemberPage } from "./member-page.tsx";
 import { NamespacesPage } from "./namespaces.tsx";
-import { Headline, Status, type Severity, fieldOf } from "./components.tsx";
-import { base64Of, keyLink, parseKeyLink, parseMemberLink, parseBytes } from "./text.ts";
+import { Headline, NamespaceField, type Severity, Status, fieldOf } from "./components.tsx";
+import { base64Of, keyLink, namespaceOfLink, parseBytes, parseKeyLink, parseMemberLink } from "./text.ts";
 
 const TABS = { Overview: "#/", Namespaces: "#/namespaces", Keys: "#/keys" };
 
+/** `hasNewLogin` is true if the user has just entered the credentials. */
+type Restart = (hasNewLogin: boolean) => void;
+
 /** Each login or logout remounts `Console`, which discards the previous user's data. */
 function App(): JSX.Element {
-  const [logins, setLogins] = useState(0);
-  return <Console key={logins} restart={() => setLogins(logins + 1)} />;
+  const [{ count, hasNewLogin }, setStart] = useState({ count: 0, hasNewLogin: false });
+  const restart: Restart = (isNew) => setStart({ count: count + 1, hasNewLogin: isNew });
+  return <Console key={count} hasNewLogin={hasNewLogin} restart={restart} />;
 }
 
-function Console({ restart }: { restart: () => void }): JSX.Element {
-  const polled = usePolled<Overview>("v1/console/overview", ({ refreshMs }) => refreshMs);
-  const { data: overview, error } = polled;
+function useFragment(): string {
   const [fragment, setFragment] = useState(location.hash);
   useEffect(() => {
     const onHashChange = (): void => setFragment(location.hash);
     addEventListener("hashchange", onHashChange);
     return () => removeEventListener("hashchange", onHashChange);
   }, []);
+  return fragment;
+}
+
+function Console({ hasNewLogin, restart }: { hasNewLogin: boolean; restart: Restart }): JSX.Element {
+  const polled = usePolled<Overview>("v1/console/overview", ({ refreshMs }) => refreshMs);
+  const { data, error } = polled;
+  const overview = data !== null && error?.status === 0 ? withoutOwnMember(data) : data;
+  const fragment = useFragment();
+  const [lookups, setLookups] = useState(0);
+  const lookUp = (): void => setLookups(lookups + 1);
+  const isForbidden = error?.status === 403;
+  const wasAccepted = useRef(!hasNewLogin);
+  wasAccepted.current ||= data !== null || isForbidden;
   const headline = headlineOf(polled);
   useEffect(() => {
     document.title = `${headline.severity === "ok" ? "" : "(!) "}${overview?.cluster ?? "console"} · kvorum`;
   }, [headline.severity, overview?.cluster]);
-  if (error?.status === 401) return <Login restart={restart} />;
+  if (error?.status === 401) return <Login wasAccepted={wasAccepted.current} restart={restart} />;
   const address = parseKeyLink(fragment);
   const member = parseMemberLink(fragment);
   const isBrowser = fragment.startsWith("#/keys");
   const tab =
     address !== null || isBrowser ? "Keys" : fragment === TABS.Namespaces ? "Namespaces" : "Overview";
   const isHome = tab === "Overview" && member === null;
+  const isLoading = overview === null && error === null;
+  // Browsing keys needs no overview, so a user who may not see one has no problem there.
+  const hasProblem = headline.severity !== "ok" && !(tab === "Keys" && (isForbidden || isLoading));
   return (
     <>
-      <Header overview={overview} tab={tab} restart={restart} />
-      <main class={error !== null && tab !== "Keys" ? "stale" : ""}>
-        {address !== null && <KeyPage key={fragment} address={address} overview={overview} />}
-        {isBrowser && (overview !== null || error !== null) && (
-          <KeyBrowser fragment={fragment} overview={overview} />
+      <Header
+        overview={overview}
+        tab={tab}
+        namespace={namespaceOfLink(fragment)}
+        lookUp={lookUp}
+        restart={restart}
+      />
+      {/* A change of the user's rights discards all that the page has read. */}
+      <main key={isForbidden} class={error !== null && !isForbidden ? "stale" : ""}>
+        {(isHome || hasProblem) && <Headline {...headline} />}
+        {address !== null && (
+          <KeyPage key={fragment} address={address} overview={overview} lookups={lookups} lookUp={lookUp} />
         )}
-        {isBrowser && overview === null && error === null && <p class="muted">Loading namespaces…</p>}
-        {(isHome || (tab !== "Keys" && headline.severity !== "ok")) && <Headline {...headline} />}
+        {isBrowser && !isLoading && <KeyBrowser fragment={fragment} overview={overview} />}
+        {isBrowser && isLoading && <p class="muted">Loading namespaces…</p>}
         {tab === "Namespaces" && overview !== null && <NamespacesPage overview={overview} />}
         {member !== null && overview !== null && (
           <MemberPage key={member} name={member} overview={overview} />
         )}
         {isHome && overview !== null && <ClusterPage overview={overview} />}
       </main>
-      {(overview !== null || error !== null) && <DevControls />}
+      {!isLoading && <DevControls />}
     </>
   );
+}
+
+/** The latest overview of a member that no longer responds, which would otherwise look healthy in it. */
+function withoutOwnMember(overview: Overview): Overview {
+  const members = overview.members.map((each) => (each.self ? { ...each, condition: "silent" } : each));
+  return { ...overview, members };
 }
 
 function headlineOf({ data, error, ageMs }: Polled<Overview>): {
@@ -112,16 +143,23 @@ function Brand(): JSX.Element {
 function Header(props: {
   overview: Overview | null;
   tab: keyof typeof TABS;
-  restart: () => void;
+  /** The namespace that the page shows, if any. */
+  namespace: string | undefined;
+  lookUp: () => void;
+  restart: Restart;
 }): JSX.Element {
-  const { overview, tab, restart } = props;
+  const { overview, tab, lookUp, restart } = props;
+  const names = overview?.namespaces.map(({ name }) => name);
+  const current = props.namespace ?? names?.[0] ?? "default";
   const find = (form: HTMLFormElement): void => {
-    const namespace = fieldOf(form, "namespace") || (overview?.namespaces[0]?.name ?? "default");
-    location.hash = keyLink({ namespace, keyBase64: base64Of(parseBytes(fieldOf(form, "key"))) });
+    const namespace = fieldOf(form, "namespace") || current;
+    const link = keyLink({ namespace, keyBase64: base64Of(parseBytes(fieldOf(form, "key"))) });
+    if (link === location.hash) lookUp();
+    else location.hash = link;
   };
   const logOut = (): void => {
     credentials.clear();
-    restart();
+    restart(false);
   };
   return (
     <header>
@@ -141,13 +179,7 @@ function Header(props: {
           find(event.currentTarget);
         }}
       >
-        {overview !== null && overview.namespaces.length > 1 && (
-          <select name="namespace" aria-label="Namespace">
-            {overview.namespaces.map(({ name }) => (
-              <option>{name}</option>
-            ))}
-          </select>
-        )}
+        {names?.length !== 1 && <NamespaceField names={names} value={current} />}
         <input
           name="key"
           aria-label="Key"
@@ -164,9 +196,9 @@ function Header(props: {
   );
 }
 
-function Login({ restart }: { restart: () => void }): JSX.Element {
+function Login({ wasAccepted, restart }: { wasAccepted: boolean; restart: Restart }): JSX.Element {
   // Rejected credentials are discarded immediately, so that reloading the page does not send them again.
-  const [wasRejected] = useState(credentials.header() !== null);
+  const [rejectedUser] = useState(credentials.user);
   useEffect(() => {
     credentials.clear();
     document.querySelector<HTMLInputElement>("[name=password]")?.focus();
@@ -179,22 +211,26 @@ function Login({ restart }: { restart: () => void }): JSX.Element {
         onSubmit={(event) => {
           event.preventDefault();
           credentials.save(fieldOf(event.currentTarget, "user"), fieldOf(event.currentTarget, "password"));
-          restart();
+          restart(true);
         }}
       >
         <h1>Log in</h1>
         <p class="muted">Use the same credentials as for a Redis client.</p>
         <label>
           Username
-          <input name="user" defaultValue="default" autocomplete="username" required />
+          <input name="user" defaultValue={rejectedUser ?? "default"} autocomplete="username" required />
         </label>
         <label>
           Password
           <input name="password" type="password" autocomplete="current-password" />
         </label>
-        {wasRejected && (
+        {rejectedUser !== undefined && (
           <p role="alert">
-            <Status severity="error">Incorrect username or password.</Status>
+            <Status severity="error">
+              {wasAccepted
+                ? "Your session has ended, because the user or its password has changed. Log in again."
+                : "Incorrect username or password."}
+            </Status>
           </p>
         )}
         <button class="primary">Log in</button>

@@ -1,9 +1,10 @@
 /** Namespaces: which requests work in each region now, and which failures each namespace survives. */
 import { type Survival, SURVIVES_TEXTS, survivalOf } from "@kvorum/server/findings/survival";
-import type { JSX } from "preact";
+import { Fragment, type JSX } from "preact";
 import type { Overview } from "./api.ts";
 import { Card, Icon, Prose, type Severity, Status, Table } from "./components.tsx";
-import { pluralize } from "./text.ts";
+import { keysLink, pluralize } from "./text.ts";
+import { RecentConflicts } from "./ledger.tsx";
 
 type Namespace = Overview["namespaces"][number];
 type Availability = Overview["availability"][number][number];
@@ -32,8 +33,9 @@ const POLICIES: Readonly<Record<string, string>> = {
 
 /** The overview shows this many namespaces, so that the traffic stays on the first screen. */
 const ROWS_MAX = 3;
+/** Listing conflicts asks every member, so those of further namespaces are shown only with their keys. */
+const LEDGERS_MAX = 8;
 
-const keysLink = ({ name }: Namespace): string => `#/keys?${new URLSearchParams({ namespace: name })}`;
 const databaseOf = ({ name, database }: Namespace): number | null =>
   database ?? (name === "default" ? 0 : null);
 
@@ -70,7 +72,7 @@ export function AvailabilityTable({ overview }: { overview: Overview }): JSX.Ele
   const shown = all.filter((row) => urgent.includes(row));
   const rows = shown.map(({ namespace, cells }) => [
     <>
-      <a href={keysLink(namespace)}>{namespace.name}</a>
+      <a href={keysLink(namespace.name)}>{namespace.name}</a>
       <small>
         {namespace.policy}
         {databaseOf(namespace) !== null && `, db ${databaseOf(namespace)}`}
@@ -106,12 +108,10 @@ export function NamespacesPage({ overview }: { overview: Overview }): JSX.Elemen
     <>
       <h1 class="key-header">Namespaces</h1>
       {overview.namespaces.map((namespace, at) => (
-        <NamespaceCard
-          key={namespace.id}
-          overview={overview}
-          namespace={namespace}
-          cells={overview.availability[at] ?? []}
-        />
+        <Fragment key={namespace.id}>
+          <NamespaceCard overview={overview} namespace={namespace} cells={overview.availability[at] ?? []} />
+          {at < LEDGERS_MAX && <RecentConflicts namespace={namespace.name} overview={overview} />}
+        </Fragment>
       ))}
     </>
   );
@@ -139,7 +139,7 @@ function NamespaceCard(props: {
     ...cells.map((value, at) => [overview.regions[at]?.name, <Cell value={value} />]),
   ];
   return (
-    <Card title={name} aside={<a href={keysLink(namespace)}>Browse keys</a>}>
+    <Card title={name} aside={<a href={keysLink(namespace.name)}>Browse keys</a>}>
       <dl class="facts">
         {facts.map(([label, value]) => (
           <div>

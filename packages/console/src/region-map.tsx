@@ -105,6 +105,7 @@ function stateOf(state: string, members: Overview["members"]): [Severity, string
   const serving = members.filter(({ condition }) => condition === "serving").length;
   const text = `${countText(serving)} of ${countText(members.length)} serving`;
   if (members.some(({ hasQuorum }) => !hasQuorum)) return ["error", text];
+  if (members.some(({ isUnsteady }) => isUnsteady)) return ["warning", `${text}, unsteady`];
   const isWhole = members.every(({ condition }) => condition === "serving" || condition === "joining");
   return [isWhole ? "ok" : "warning", text];
 }

@@ -10,7 +10,7 @@ import { countText, latencyText, memberLink, pluralize } from "./text.ts";
 import { type Layout, layoutOf } from "./tracks.ts";
 import { groupBy } from "@kvorum/server/findings/group-by";
 
-/** In larger regions, members are drawn as squares, and only unavailable members are listed. */
+/** In larger regions, members are drawn as squares, and only unavailable or unsteady ones are listed. */
 const ROWS_MAX = 16;
 const UNAVAILABLE_MAX = 5;
 
@@ -33,6 +33,7 @@ export function Condition({ member }: { member: Member }): JSX.Element {
       </Status>
     );
   if (!member.hasQuorum) return <Status severity="error">no quorum</Status>;
+  if (member.isUnsteady) return <Status severity="warning">unsteady</Status>;
   if (member.isSlow) return <Status severity="warning">slow to respond</Status>;
   if (state === "leaving" || arriving > 0)
     return <Status severity="info">{state === "leaving" ? "leaving" : "receiving data"}</Status>;
@@ -65,7 +66,7 @@ export function Region({ overview, name }: { overview: Overview; name: string })
   const ring = overview.rings.find(({ region }) => region === name);
   // Tracks are ordered by member age, so that existing members keep their tracks when a new member joins.
   const layout = layoutOf(byAge, ring?.arcs ?? []);
-  const unavailable = members.filter((member) => !isServing(member));
+  const unavailable = members.filter((member) => !isServing(member) || member.isUnsteady);
   const versions = [...new Set(members.flatMap(({ release }) => release ?? []))].toSorted();
   const hosts = new Set(members.map(({ host }) => host)).size;
   return (
@@ -201,7 +202,15 @@ function Zone({
         <span class="zone-header">
           <TrackBadge layout={layout} name={name} />
           <b>{name}</b>
-          <Status severity={serving.length === members.length ? "ok" : "error"}>
+          <Status
+            severity={
+              serving.length < members.length
+                ? "error"
+                : members.some(({ isUnsteady }) => isUnsteady)
+                  ? "warning"
+                  : "ok"
+            }
+          >
             {countText(serving.length)} of {countText(members.length)} serving
           </Status>
           <span class="link">{isOpen ? "Hide" : "Show"} members</span>
@@ -210,7 +219,10 @@ function Zone({
           {groupsOf(members, "host").map(([host, group]) => (
             <span>
               {group.map((member) => (
-                <i class={isServing(member) ? "" : "unavailable"} title={`${member.name} on ${host}`} />
+                <i
+                  class={isServing(member) ? (member.isUnsteady ? "unsteady" : "") : "unavailable"}
+                  title={`${member.name} on ${host}`}
+                />
               ))}
             </span>
           ))}

@@ -5,26 +5,45 @@ export function base64Of(bytes: Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
 }
 
-function bytesOf(base64: string): Uint8Array {
+export function bytesOf(base64: string): Uint8Array {
   return Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
 }
 
 const escaped = (bytes: Uint8Array): string =>
   Array.from(bytes, (byte) => `\\x${byte.toString(16).padStart(2, "0")}`).join("");
 
-const isPlain = (byte: number): boolean => byte >= 0x20 && byte < 0x7f && byte !== 0x5c;
+const isPlain = (byte: number): boolean => byte > 0x20 && byte < 0x7f && byte !== 0x5c;
+
+/** Invisible characters that are part of a script or an emoji, such as the non-joiner of Persian. */
+const JOINERS =
+  /(?<=[^\p{ASCII}\p{C}])[\u200c\u200d](?=[^\p{ASCII}\p{C}])|\u{1f3f4}[\u{e0061}-\u{e007a}]+\u{e007f}/u;
+const INVISIBLE = /[\p{C}\p{Zl}\p{Zp}]|\\(?=x[0-9a-fA-F]{2})/u;
+/** The spaces that make two keys look alike: all but a single ordinary one between other characters. */
+const UNCLEAR_SPACE = /^ | $| (?= )|(?<= ) |(?! )\p{Zs}/u;
+
+const IN_KEYS = new RegExp(`(${JOINERS.source})|${INVISIBLE.source}|${UNCLEAR_SPACE.source}`, "gu");
+const IN_VALUES = new RegExp(`(${JOINERS.source}|\\r?\\n|\\t)|${INVISIBLE.source}`, "gu");
 
 /**
- * Formats arbitrary bytes as text that `parseBytes` can parse. Invalid UTF-8, control characters, and
- * invisible characters such as bidirectional overrides are escaped as `\xNN`.
+ * Formats a key as text that `parseBytes` can parse. Invalid UTF-8, control characters, and invisible
+ * characters such as bidirectional overrides are escaped as `\xNN`.
  */
 export function printable(base64: string): string {
-  const bytes = bytesOf(base64);
+  return textOf(bytesOf(base64), IN_KEYS);
+}
+
+/** Like `printable`, for a value, which keeps its spaces and line breaks. */
+export function valueText(base64: string): string {
+  return textOf(bytesOf(base64), IN_VALUES);
+}
+
+/** Escapes what `pattern` matches, except for its first group. */
+function textOf(bytes: Uint8Array, pattern: RegExp): string {
   const encoder = new TextEncoder();
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
       .decode(bytes)
-      .replaceAll(/[\p{C}\p{Zl}\p{Zp}]|\\(?=x[0-9a-fA-F]{2})/gu, (char) => escaped(encoder.encode(char)));
+      .replaceAll(pattern, (match, kept?: string) => kept ?? escaped(encoder.encode(match)));
   } catch {
     return Array.from(bytes, (byte) =>
       isPlain(byte) ? String.fromCharCode(byte) : escaped(Uint8Array.of(byte)),
@@ -41,11 +60,13 @@ export function parseBytes(text: string): Uint8Array {
 }
 
 /** A command ends at punctuation, or at a word that continues the surrounding sentence. */
-const COMMAND = /(kvorum(?: (?!(?:with|at|in|on|for|to|is)\b)[\w:/=,-]+(?:\.[\w:/=,-]+)*)+(?<!,))/;
+const COMMAND = /kvorum(?: (?!(?:with|at|in|on|for|to|is)\b)[\w:/=,-]+(?:\.[\w:/=,-]+)*)+(?<!,)/;
 
-/** Splits a finding into prose and commands. The commands are at the odd indexes. */
+const RUNBOOK = /docs\/runbooks\/[\w-]+\.md/;
+
+/** Splits a finding into prose, and at the odd indexes its commands and the paths of its runbooks. */
 export function splitCommands(finding: string): string[] {
-  return finding.split(COMMAND);
+  return finding.split(new RegExp(`(${RUNBOOK.source}|${COMMAND.source})`));
 }
 
 export function countText(count: number): string {
@@ -82,6 +103,19 @@ export function parseKeyLink(fragment: string): KeyAddress | null {
   } catch {
     return null;
   }
+}
+
+export function keysLink(namespace: string): string {
+  return `#/keys?${new URLSearchParams({ namespace })}`;
+}
+
+/** The namespace whose key or keys the page shows, if its link names one. */
+export function namespaceOfLink(fragment: string): string | undefined {
+  return (
+    parseKeyLink(fragment)?.namespace ??
+    new URLSearchParams(fragment.split("?")[1]).get("namespace") ??
+    undefined
+  );
 }
 
 export function memberLink(name: string): string {

@@ -40,6 +40,7 @@ test("under merge, each sibling has its own writer, before and after a join is s
     merged: expect.anything() as unknown,
     views: [{}, view, view],
   });
+  expect(JSON.parse(cluster.ask(2, "KV.ADMIN EXPLAIN k") as string)).toMatchObject({ keepsSiblings: true });
   cluster.heal();
   cluster.ask(1, "EXPIRE k 1000");
   expect(writersAt(cluster, 1)).toEqual(writers);
@@ -122,4 +123,24 @@ test("a value that a join discards has lost to the other region's write, and not
   expect(cluster.ask(1, "KV.CONFLICTS KEY k")).toMatchObject({
     conflicts: [{ value: "a", writer: "region-1", winner_writer: "region-2" }],
   });
+});
+
+test.each([
+  ["SET k b", "EXPIRE k 1000"],
+  ["SET k b EX 500", "PERSIST k"],
+  ["INCR k", "GETEX k EX 1000"],
+  ["DEL k ; HSET k a 1", "EXPIRE k 1000"],
+])("under merge, the writer of %s stays the writer after %s in another region", (write, update) => {
+  const cluster = new VirtualCluster({ members: 2, regions: 2, policy: "merge" });
+  cluster.ask(1, "SET k 1");
+  cluster.sim.pass(1_000);
+  cluster.cutOff([1]);
+  cluster.ask(1, write);
+  cluster.sim.pass(5_000);
+  cluster.ask(2, update);
+  cluster.heal();
+  for (let tries = 0; tries < 60 && viewAt(cluster, 1)?.versions.length !== 1; tries++);
+  expect(writersAt(cluster, 1)).toEqual(["region-1"]);
+  cluster.ask(2, "EXPIRE k 2000");
+  expect(writersAt(cluster, 1)).toEqual(["region-1"]);
 });

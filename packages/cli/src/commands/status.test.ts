@@ -5,7 +5,7 @@ import { counted, GIB, healthy } from "../fixtures/status-row.fixture.ts";
 import { statusText } from "./status.ts";
 import { findingsOf } from "@kvorum/server/findings/findings";
 import { healthOf, type ObservedMember, type StatusRow } from "@kvorum/server/findings/health";
-import { unsteadyLinks } from "@kvorum/server/findings/unsteady";
+import { unsteadyParts } from "@kvorum/server/findings/unsteady";
 
 type PeerRow = StatusRow["peers"][number];
 type ExchangeRow = StatusRow["maintenance"]["exchanges"][number];
@@ -160,7 +160,7 @@ describe("unsteady links", () => {
       const one = seen(id, { peers: others.map((other) => peer(other, { unsteady })) });
       return { ...one, member: { ...one.member, region: id <= 3 ? "eu" : "us" } };
     });
-    return unsteadyLinks(all).map((text) => text.replace("; see docs/runbooks/unsteady.md", ""));
+    return unsteadyParts(all).map(({ finding }) => finding.replace("; see docs/runbooks/unsteady.md", ""));
   }
 
   test.each([

@@ -5,6 +5,7 @@ import { adviceOfEach } from "../client/advice.ts";
 import { askAdmin } from "../client/ask.ts";
 import { isLoginFailure } from "../client/connection.ts";
 import { noAnswer, queryEachMember, type MemberRow } from "../client/each-member.ts";
+import { topologyOf } from "../client/region-link.ts";
 import { askPlacement } from "../client/takeovers.ts";
 import { EXIT, Failure, type ExitCode } from "../shell/failure.ts";
 import type { Placement } from "@kvorum/server/findings/deciders";
@@ -21,6 +22,7 @@ import {
 } from "@kvorum/server/findings/health";
 import { joiningAmong } from "@kvorum/server/findings/joining";
 import { withOtherPeers } from "@kvorum/server/findings/other-peers";
+import { regionLinksOf } from "@kvorum/server/findings/region-links";
 import { comparedText, replicationOf, targetsText } from "@kvorum/server/findings/replication";
 import { withCommonOptions, type CommonOptions } from "../shell/options.ts";
 import { type GroupLevel, groupedBy, levelOf } from "@kvorum/server/findings/member-groups";
@@ -85,7 +87,10 @@ async function poll({ servers }: StatusOptions): Promise<StatusSnapshot> {
   // An isolated member may have missed changes, so the one with the latest topology is asked.
   const [latest] = seen.toSorted((a, b) => (b.status?.epoch ?? -1) - (a.status?.epoch ?? -1));
   const [placement, advice, moves] = await Promise.all([
-    placementOf(answering.filter((server) => server === latest?.member.resp)),
+    placementOf(
+      answering.filter((server) => server === latest?.member.resp),
+      seen,
+    ),
     adviceOfEach(answering),
     pendingMoves(seen),
   ]);
@@ -129,9 +134,15 @@ async function pendingMoves(seen: readonly ObservedMember[]) {
 }
 
 /** Ignores failed requests, because a silent member is reported elsewhere. */
-async function placementOf(servers: readonly string[]): Promise<Placement> {
+async function placementOf(servers: readonly string[], seen: readonly ObservedMember[]): Promise<Placement> {
   try {
-    return await askPlacement(servers);
+    const placement = await askPlacement(servers);
+    // The topology can take megabytes, so it is fetched only if a finding needs it.
+    if (!regionLinksOf(seen).some(({ isCut }) => isCut)) return placement;
+    const topology = await askAdmin(servers, "TOPOLOGY")
+      .then(({ value }) => topologyOf(value))
+      .catch(() => undefined);
+    return { ...placement, topology };
   } catch {
     return { namespaces: [], regions: [], deciders: { voters: [], system: { decides: [], before: [] } } };
   }

@@ -1,7 +1,7 @@
 /**
- * The console's address under `kvorum dev`. It proxies the page's requests to a running member, so that the
- * page outlives any member, and it answers `/dev/…` itself. Members have no code for these controls, so they
- * cannot be used against a production cluster.
+ * The console's address under `kvorum dev`. It serves the page, and proxies the page's requests to a running
+ * member, so that the page outlives all members. It answers `/dev/…` itself. Members have no code for these
+ * controls, so they cannot be used against a production cluster.
  */
 import { createHash, timingSafeEqual } from "node:crypto";
 import { once } from "node:events";
@@ -10,7 +10,13 @@ import * as https from "node:https";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { readPassword, readText } from "@kvorum/server/text-files";
-import { PROBLEM_TYPE, HttpProblem, isCrossOrigin, isOwnHost } from "@kvorum/server/http-checks";
+import {
+  ConsoleFiles,
+  HttpProblem,
+  PROBLEM_TYPE,
+  isCrossOrigin,
+  isOwnHost,
+} from "@kvorum/server/http-checks";
 import * as z from "zod";
 import { errorMessageOf } from "../shell/failure.ts";
 import { MEMBER_VERBS, type ControlResult } from "./control.ts";
@@ -43,6 +49,7 @@ export class ConsoleServer {
   readonly #deps: ConsoleDeps;
   readonly #server: http.Server;
   readonly #agent: http.Agent;
+  readonly #files = new ConsoleFiles();
   /** The member that answered last. It is asked again, because it has the history of dead members. */
   #preferred = 0;
 
@@ -77,6 +84,8 @@ export class ConsoleServer {
     const { method, url = "", headers } = request;
     if (!isOwnHost(headers.host, () => false))
       throw new HttpProblem(421, "connect with an IP address or localhost");
+    const file = method === "GET" ? await this.#files.respond(url, headers) : null;
+    if (file !== null) return void response.writeHead(file.status, file.headers).end(file.body);
     if (!url.startsWith("/dev/") || !this.#deps.hasControls) return this.#proxy(request, response);
     if (isCrossOrigin(headers))
       throw new HttpProblem(403, "cross-origin requests to these controls are not allowed", "NOPERM");
@@ -155,6 +164,8 @@ export class ConsoleServer {
       this.#preferred = member.id;
       return void response.writeHead(reply.status, reply.headers).end(reply.body);
     }
+    // Without a member, nothing else would make the page ask for the login that its controls need.
+    if (refusal === null && request.headers.authorization === undefined) this.#checkOwner();
     if (refusal === null) throw HttpProblem.of("LOADING no member is responding; start a member");
     response.writeHead(refusal.status, refusal.headers).end(refusal.body);
   }

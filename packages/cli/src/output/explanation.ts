@@ -9,9 +9,11 @@ type View = Explanation["views"][number];
 
 const JOIN_NOTE = `
 The versions are siblings that different regions wrote concurrently. Under the 'merge' policy, reads return the merged value (see kvorum get). The next write or a background task stores that value, so no action is needed.`;
+const SIBLINGS_NOTE = `
+The values were written concurrently with a context, so all of them are retained. To replace them, write a new value with the context that a read returns.`;
 
 export function explanationText(key: string, explanation: Explanation): string {
-  const { slot, partition, epoch, views, merged } = explanation;
+  const { slot, partition, epoch, views, merged, keepsSiblings } = explanation;
   // Dots are compared too, because two writes in the same millisecond look alike.
   const groups = groupBy(views, (view) =>
     JSON.stringify([view.versions.map(({ dot }) => dot), linesOf(view)]),
@@ -24,7 +26,8 @@ export function explanationText(key: string, explanation: Explanation): string {
     ...group.slice(0, 1).flatMap(linesOf),
   ]);
   const title = `${shownText(key)}: slot ${slot}, partition ${partition}, epoch ${epoch}`;
-  return [title, "", ...blocks, "", summaryOf(explanation) + (merged ? JOIN_NOTE : ""), ""].join("\n");
+  const note = keepsSiblings === true ? SIBLINGS_NOTE : merged ? JOIN_NOTE : "";
+  return [title, "", ...blocks, "", summaryOf(explanation) + note, ""].join("\n");
 }
 
 function regionsOf(views: readonly View[]): string[] {

@@ -28,7 +28,7 @@ import {
   type KeyMatcher,
   feedState,
 } from "./feed-reader.ts";
-import { Delay } from "../control/timers.ts";
+import { sleep } from "../control/timers.ts";
 
 export interface FeedsDeps extends FeedReaderDeps {
   readonly random: Random;
@@ -184,9 +184,7 @@ export class Feeds {
         timers.nowMs() < untilMs &&
         this.#sessions.get(request.name) === session
       ) {
-        yield* wait<void>(
-          (resume) => new Delay(timers, Math.min(POLL_EVERY_MS, untilMs - timers.nowMs()), resume),
-        );
+        yield* sleep(timers, Math.min(POLL_EVERY_MS, untilMs - timers.nowMs()));
         events = yield* reader.next(request.count);
       }
       states.set(++session.number, reader.reached);

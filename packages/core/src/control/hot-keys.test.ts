@@ -30,3 +30,10 @@ test("keys are listed hottest first, up to the requested count", () => {
   const found = hot.hottest(10, 1_000);
   expect(found.map(({ key }) => key.toString())).toEqual(Array.from({ length: 10 }, (_, i) => `key-${i}`));
 });
+
+test.each([1, 2])("%i requests in all never show as a higher rate", (count) => {
+  const hot = new HotKeys(0);
+  for (let i = 0; i < count; i++) add(hot, "cart", 5_000);
+  const rates = [0, 100, 499, 500, 900].map((ms) => hot.hottest(1, 5_000 + ms)[0]?.perSecond ?? 0);
+  expect(Math.max(...rates)).toBe(count);
+});

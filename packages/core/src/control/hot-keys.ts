@@ -12,6 +12,7 @@ const SETS = 64;
 const WAYS = 8;
 /** Length of a counting window. Rates cover the current and the previous one, so a second under load. */
 const WINDOW_MS = 500;
+const EXTRAPOLATED_MIN = 10;
 
 interface HotKey {
   readonly key: Bytes;
@@ -67,6 +68,11 @@ class Sketch {
   }
 }
 
+/** A few requests are no rate to extrapolate from, or one in half a second would count as two per second. */
+function rateOf(count: number, seconds: number): number {
+  return count / (count < EXTRAPOLATED_MIN ? Math.max(1, seconds) : seconds);
+}
+
 export class HotKeys {
   #current = new Sketch();
   #before = new Sketch();
@@ -92,7 +98,7 @@ export class HotKeys {
     return [...sums.values()]
       .toSorted((a, b) => b.count - a.count || compareBytes(a.key, b.key))
       .slice(0, most)
-      .map(({ key, count }) => ({ key, perSecond: count / seconds }));
+      .map(({ key, count }) => ({ key, perSecond: rateOf(count, seconds) }));
   }
 
   #rotateWindow(nowMs: number): void {

@@ -4,6 +4,7 @@
  */
 import { Timer, TimerWheel } from "../base/timer-wheel.ts";
 import type { Alarm, Clock } from "../ports/clock.ts";
+import { type Task, wait } from "../base/task.ts";
 
 export class Timers {
   readonly #clock: Clock;
@@ -74,4 +75,9 @@ export class Delay extends Timer {
   override onTimer(): void {
     this.endNow();
   }
+}
+
+/** Lets a task wait for `ms`. */
+export function sleep(timers: Timers, ms: number): Task {
+  return wait((resume) => void new Delay(timers, ms, resume));
 }

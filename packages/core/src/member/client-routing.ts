@@ -3,15 +3,15 @@
  * serve is worse than a dead one unless its clients leave, so it turns them away, but only if another member
  * may do better.
  */
-import { slotsOfPartition } from "../algorithms/ring/placement.ts";
-import { isServedIn, localMembers } from "../algorithms/ring/regions.ts";
+import { localMembers } from "../algorithms/ring/regions.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";
 import type { PeerTable } from "../cluster/peers/peer-table.ts";
+import { type AvailabilityOf, availabilityIn } from "../cluster/topology/availability.ts";
 import type { KeyPlacement } from "../cluster/topology/key-placement.ts";
 import type { Limits } from "../model/limits.ts";
 import type { MemberId } from "../model/member.ts";
-import { type NamespaceId, type NamespaceInfo, POLICIES } from "../model/namespace.ts";
-import type { RegionId, Topology } from "../model/topology.ts";
+import type { NamespaceId, NamespaceInfo } from "../model/namespace.ts";
+import type { Topology } from "../model/topology.ts";
 
 interface ClientRoutingDeps {
   readonly self: MemberId;
@@ -49,7 +49,8 @@ export class ClientRouting {
   #settledImpairment = 0;
   /** The number of slots that have a quorum. */
   readonly #coverages = new Map<`${Among} ${NamespaceId}`, number>();
-  /** The epoch and the members that were not reached when `#coverages` was filled. */
+  readonly #availabilities = new Map<Among, AvailabilityOf>();
+  /** The epoch and the members that were not reached when those two maps were filled. */
   #cacheKey = "";
   /** Whether this member reaches all others, over steady links. */
   #reachesAll = false;
@@ -179,7 +180,9 @@ export class ClientRouting {
       else if (this.#isUnsteady(id)) missing += `~${id}`;
     this.#reachesAll = missing === "";
     const key = `${topology.epoch}${missing}`;
-    if (key !== this.#cacheKey) this.#coverages.clear();
+    if (key === this.#cacheKey) return;
+    this.#coverages.clear();
+    this.#availabilities.clear();
     this.#cacheKey = key;
   }
 
@@ -190,34 +193,23 @@ export class ClientRouting {
 
   /** A namespace that this region does not serve counts as covered: no other member here would do better. */
   #coveredSlots(among: Among, namespace: NamespaceId): number {
-    const { topology, placement } = this.#deps;
     const cached = this.#coverages.get(`${among} ${namespace}`);
     if (cached !== undefined) return cached;
-    const info = placement.namespace(namespace);
-    if (info === null || !isServedIn(info, topology.region)) return SLOTS;
-    const partitions = topology.preferenceLists.length;
-    const { length } = topology.preferenceLists.filter((_, partition) =>
-      this.#hasQuorum(among, info, slotsOfPartition(partition, partitions).first),
-    );
-    const slots = (length * SLOTS) / partitions;
+    const availabilityOf =
+      this.#availabilities.get(among) ?? availabilityIn(this.#deps.topology, (id) => this.#counts(among, id));
+    this.#availabilities.set(among, availabilityOf);
+    const partitions = availabilityOf(namespace);
+    const covered = partitions.filter(({ reads, conditionalWrites, spare }) => {
+      if (among === "reached" || among === "steady") return reads;
+      return among === "steady deciders" ? conditionalWrites : spare >= 0;
+    });
+    const slots = partitions.length === 0 ? SLOTS : (covered.length * SLOTS) / partitions.length;
     this.#coverages.set(`${among} ${namespace}`, slots);
     return slots;
   }
 
-  #hasQuorum(among: Among, info: NamespaceInfo, slot: number): boolean {
-    const { topology, placement, peers } = this.#deps;
-    const needsSteady = among.startsWith("steady");
-    const counts = (id: MemberId): boolean =>
-      among === "silent"
-        ? peers().isSilent(id)
-        : this.#isReached(id) && !(needsSteady && this.#isUnsteady(id));
-    const hasMajority = (region: RegionId): boolean => {
-      const replicas = placement.replicasIn(region, info.id, slot);
-      return replicas.filter(counts).length > replicas.length / 2;
-    };
-    const isForReads = (among === "reached" || among === "steady") && POLICIES[info.policy].hasSerialReads;
-    if (!isForReads && among !== "steady deciders") return hasMajority(topology.region);
-    const { regions } = placement.decisionOf(info.id);
-    return regions.filter(hasMajority).length > regions.length / 2;
+  #counts(among: Among, member: MemberId): boolean {
+    if (among === "silent") return this.#deps.peers().isSilent(member);
+    return this.#isReached(member) && !(among.startsWith("steady") && this.#isUnsteady(member));
   }
 }

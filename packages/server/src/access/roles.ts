@@ -13,7 +13,7 @@ const CONNECTING = ["ping", "info", "client|setname", "client|setinfo", "acl|who
 const MONITORING = new Set([
   ...CONNECTING,
   ...admin("status", "members", "namespaces", "regions", "deciders", "advice", "moves", "ring"),
-  ...admin("partitions", "own-advice", "exchanges", "hints", "compaction", "restart-safe"),
+  ...admin("partitions", "own-advice", "exchanges", "hints", "compaction", "restart-safe", "topology"),
   ...admin("overview", "member-report", "history"),
   "cluster|info",
   "config|get",
@@ -24,13 +24,7 @@ const MONITORING = new Set([
 ]);
 
 /** The backup role includes monitoring, because a backup is checked with `kvorum status`. */
-const BACKUP = new Set([
-  ...MONITORING,
-  ...admin("topology", "add-backup"),
-  "kv.journal",
-  "kv.export",
-  "acl|export",
-]);
+const BACKUP = new Set([...MONITORING, ...admin("add-backup"), "kv.journal", "kv.export", "acl|export"]);
 
 export function rolesOf(command: Categorized): string[] {
   const { name } = command;

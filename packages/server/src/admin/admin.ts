@@ -129,7 +129,7 @@ const REPORTS: readonly Subcommand[] = [
   subcommand("RING", "Report the replicas of each partition in a region", replyRing, 0, 1),
   report("EXCHANGES", "the progress of anti-entropy", exchangesOf),
   report("HINTS", "the hints that this member holds", hintsOf),
-  report("TOPOLOGY", "the topology, for backups", topologyOf),
+  report("TOPOLOGY", "the topology, for backups and status reports", topologyOf),
   subcommand("FEEDS", "Report the namespace of each feed", feeds, 0, 0),
   report("COMPACTION", "the state of the last compaction", (_, { frontend }) => frontend.space.status),
   subcommand("MOVES", "Report pending moves, or those that a change would cause", moves),
@@ -322,7 +322,16 @@ function explanationOf(
   explanation: Explanation,
 ): AdminAnswers["EXPLAIN"] {
   const members = new Map(topology.members.map((each) => [each.id, each]));
-  const { slot, partition, replicas, fallbacks, epoch, equal, merged = false } = explanation;
+  const {
+    slot,
+    partition,
+    replicas,
+    fallbacks,
+    epoch,
+    equal,
+    merged = false,
+    keepsSiblings = false,
+  } = explanation;
   const views = explanation.views.map(({ member, code, versions, context, acceptor }) => ({
     member,
     name: members.get(member)?.name ?? "",
@@ -338,7 +347,7 @@ function explanationOf(
     })),
     acceptor,
   }));
-  return { key: utf8(key), slot, partition, replicas, fallbacks, epoch, equal, merged, views };
+  return { key: utf8(key), slot, partition, replicas, fallbacks, epoch, equal, merged, keepsSiblings, views };
 }
 
 function sameIds(a: readonly MemberId[], b: readonly MemberId[]): boolean {

@@ -438,6 +438,8 @@ const overview = z.object({
     member.extend({
       condition: text,
       isSlow: z.boolean(),
+      /** Whether the member, or one of its links, keeps failing and recovering. */
+      isUnsteady: z.boolean(),
       hasQuorum: z.boolean(),
       readsPerSecond: number,
       writesPerSecond: number,
@@ -472,6 +474,8 @@ const overview = z.object({
   ),
   /** Null if no moves are pending. */
   moves: moves.nullable(),
+  /** The bytes that the receivers of these moves have copied, and still lack. Null while unknown. */
+  copied: z.object({ bytes: number, remainingBytes: number }).nullable(),
   /** For each namespace, the requests that work in each of `regions` (`overview/availability.ts`). */
   availability: list(list(z.enum(["all", "plain", "full", "none", "moving", "absent", "unknown"]))),
   /** The link from each responding region to each other, with the writes that it has yet to deliver. */
@@ -521,7 +525,12 @@ export const ADMIN_ANSWERS = {
    */
   DECIDERS: z.object({ voters: list(texts), system: decision }),
   EXCHANGES: maintenance.extend({ id: number, name: text, unreachable: list(number) }),
-  EXPLAIN: placement.extend({ equal: z.boolean(), merged: z.boolean(), views: list(view) }),
+  EXPLAIN: placement.extend({
+    equal: z.boolean(),
+    merged: z.boolean(),
+    keepsSiblings: z.boolean().optional(),
+    views: list(view),
+  }),
   HINTS: z.object({ id: number, name: text, hints: list(hint) }),
   /** Statistics of key commands across all members. Each point covers the `stepMs` before `atMs`. */
   HISTORY: z.object({

@@ -30,6 +30,14 @@ export function copiesOf(
   );
 }
 
+/** How far the receivers of moves have come. Null unless all of them can estimate it. */
+export function copiedOf(copies: readonly Copy[]): AdminAnswers["OVERVIEW"]["copied"] {
+  const receiving = copies.filter(({ name, bytes }) => name === "move" && bytes > 0);
+  const bytes = receiving.reduce((sum, copy) => sum + copy.bytes, 0);
+  const remainingBytes = receiving.reduce((sum, copy) => sum + (copy.remainingBytes ?? NaN), 0);
+  return bytes === 0 || Number.isNaN(remainingBytes) ? null : { bytes, remainingBytes };
+}
+
 export function copyText(copy: Copy): string {
   const { member, name, partitions, verified, keys, awaited, absent } = copy;
   const working = awaited.length === 0 ? "" : `; syncing with ${awaited.join(", ")}`;

@@ -1,11 +1,14 @@
 /** Interprets the deciding regions and voters in admin replies (design/regions.md#majority-of-regions). */
 import { holdsForMajority } from "@kvorum/core/for-clients";
+import type { Topology } from "@kvorum/core";
 import type { AdminAnswers } from "../admin/answers.ts";
 
 export interface Placement {
   readonly namespaces: AdminAnswers["NAMESPACES"];
   readonly regions: AdminAnswers["REGIONS"];
   readonly deciders: AdminAnswers["DECIDERS"];
+  /** Needed only to say which requests fail while regions cannot reach each other. */
+  readonly topology?: Topology | undefined;
 }
 
 export type Decision = AdminAnswers["DECIDERS"]["system"];

@@ -16,7 +16,7 @@ import { outageErrors } from "./region-partitions.ts";
 import { handoverFindings } from "./region-handovers.ts";
 import { sharedHosts } from "./shared-hosts.ts";
 import { survivalTexts } from "./survival.ts";
-import { unsteadyLinks } from "./unsteady.ts";
+import { unsteadyParts } from "./unsteady.ts";
 
 /** The pending `moves`, if any, complete the progress that each member reports for its current batch. */
 export function findingsOf(
@@ -63,7 +63,7 @@ export function findingsOf(
         .map(adviceText),
       ...outageErrors(seen, links, placement),
       ...errors,
-      ...unsteadyLinks(seen),
+      ...unsteadyParts(seen).map(({ finding }) => finding),
       ...handovers.errors,
       ...problems.filter(({ kind }) => kind !== "split-brain").map(adviceText),
     ],

@@ -30,10 +30,20 @@ const HEALTHY = "ok: All keys are readable and writable; one more member can fai
 const TIGHT = "warning: All keys are readable and writable, but no further member failure can be tolerated.";
 
 test("a broken link is a warning, because the members at its ends may lose their quorum", () => {
-  expect(said(cluster(4), [], { hasUnsteadyLinks: true })).toContain("A member or a link is unsteady.");
   expect(said(cluster(4), [], { hasBrokenLinks: true })).toBe(
     "warning: Some members cannot reach each other.",
   );
+});
+
+test("an unsteady member never makes the headline milder", () => {
+  const unsteady = [{ subject: "member-3", members: ["member-3"] }];
+  expect(said(cluster(3), [], { unsteady })).toBe(TIGHT.replace(".", ", as member-3 is unsteady."));
+  expect(said(cluster(3), [2], { unsteady })).toBe(
+    "error: Requests can fail at any moment: member-3 is unsteady, and quorums need it, because member-2 is not serving.",
+  );
+  expect(said(cluster(3), [3], { unsteady })).toBe(TIGHT);
+  expect(said(cluster(8), [7], { unsteady })).toBe(`${TIGHT} However, member-3 is unsteady.`);
+  expect(said(cluster(4), [2], { hasBrokenLinks: true })).toContain("no further member failure");
 });
 
 test.each([

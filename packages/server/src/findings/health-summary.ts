@@ -1,21 +1,20 @@
 /** Says in one sentence whether all keys are available, and how many members may still fail. */
 import {
   type MemberId,
-  QUORUM,
+  type NamespaceInfo,
+  POLICIES,
   type Topology,
+  availabilityIn,
   decidesByMajority,
-  decisionOf,
-  electorateOf,
   fromAll,
   isIn,
   localMembers,
-  replicasNeeded,
   localRegion,
-  POLICIES,
 } from "@kvorum/core";
-import { holdsForMajority } from "@kvorum/core/for-clients";
 import type { AdminAnswers } from "../admin/answers.ts";
-import { decidedText, namesText } from "./region-partitions.ts";
+import { decidedText, failingShare, namesText, shareText } from "./region-partitions.ts";
+import { groupBy } from "./group-by.ts";
+import type { UnsteadyPart } from "./unsteady.ts";
 
 type HealthSummary = AdminAnswers["OVERVIEW"]["health"];
 
@@ -29,8 +28,7 @@ export interface ClusterObservation {
   readonly isMinority?: boolean;
   /** Whether some of the members that answer cannot reach each other. */
   readonly hasBrokenLinks?: boolean;
-  /** Whether a member or a link keeps failing and recovering. */
-  readonly hasUnsteadyLinks?: boolean;
+  readonly unsteady?: readonly Pick<UnsteadyPart, "subject" | "members">[];
   readonly answering: ReadonlySet<MemberId>;
   readonly serving: ReadonlySet<MemberId>;
   /** The members among `serving` that requests avoid for now, because their answers are late. */
@@ -49,33 +47,67 @@ interface Margin {
 }
 
 const ALL_HEALTHY = "All keys are readable and writable";
-const BROKEN_LINKS: HealthSummary = {
-  level: "warning",
-  text: "Some members cannot reach each other.",
-  detail:
-    "Requests can fail at those members, especially if another member fails. Check the network between them.",
-};
-const UNSTEADY_LINKS: HealthSummary = {
-  level: "warning",
-  text: "A member or a link is unsteady.",
-  detail: "Requests avoid it where they can. It counts as steady again a minute after its last interruption.",
-};
+const BROKEN_LINKS = "Some members cannot reach each other.";
+const BROKEN_LINKS_DETAIL =
+  "Requests can fail at those members, especially if another member fails. Check the network between them.";
+const UNSTEADY_DETAIL =
+  "Requests avoid an unsteady member or link where they can. It counts as steady again a minute after its last interruption.";
 const NUMBERS = ["", "one more member", "two more members", "three more members"];
 
-/** Slow members get a warning of their own, because it is not known yet whether they have failed. */
+/** The headline states the worst risk, and names the members that cause it. */
 export function healthSummaryOf(topology: Topology, known: ClusterObservation): HealthSummary {
   const summary = summaryOf(topology, known);
-  const slow = topology.members.filter(({ id }) => known.slow?.has(id) === true).map(({ name }) => name);
-  if (slow.length === 0 || summary.level === "error") return summary;
-  const serving = new Set([...known.serving].filter((id) => known.slow?.has(id) !== true));
-  const isNeeded = summaryOf(topology, { ...known, serving }).level === "error";
-  if (summary.level === "warning" && !isNeeded) return summary;
-  const subject = slow.length > 2 ? `${slow.length} members` : slow.join(" and ");
+  if (summary.level === "error") return summary;
+  const namesOf = (holds: (id: MemberId) => boolean): string[] =>
+    topology.members.flatMap(({ id, name, state }) => (state !== "left" && holds(id) ? name : []));
+  const without = (names: readonly string[]): HealthSummary => {
+    const ids = topology.members.flatMap(({ id, name }) => (names.includes(name) ? id : []));
+    return summaryOf(topology, {
+      ...known,
+      serving: new Set([...known.serving].filter((id) => !ids.includes(id))),
+    });
+  };
+  const down = namesOf((id) => !known.serving.has(id));
+  const because = down.length === 0 ? "" : `, because ${subjectOf(down)} not serving`;
+  const unsteady = (known.unsteady ?? []).filter(
+    ({ members }) => !members.some((name) => down.includes(name)),
+  );
+  if (unsteady.length > 0) {
+    const subject = subjectOf(
+      unsteady.map((part) => part.subject),
+      "members or links",
+    );
+    // Requests can avoid a link by doing without one of its ends.
+    const steady = without(unsteady.flatMap(({ members }) => members.slice(0, 1)));
+    if (steady.level === "error")
+      return failing(
+        `Requests can fail at any moment: ${subject} unsteady, and quorums need ${unsteady.length === 1 ? "it" : "them"}${because}.`,
+        `For the next step, run: kvorum status`,
+      );
+    const text = `${steady.text.slice(0, -1)}, as ${subject} unsteady.`;
+    return {
+      level: "warning",
+      text:
+        steady.text === summary.text || steady.level === "ok"
+          ? `${steady.text} However, ${subject} unsteady.`
+          : text,
+      detail: `${UNSTEADY_DETAIL} ${summary.detail}`.trim(),
+    };
+  }
+  // A slow member is no more than a warning, because it is not known yet whether it has failed.
+  const slow = namesOf((id) => known.slow?.has(id) === true);
+  const isNeeded = slow.length > 0 && without(slow).level === "error";
+  if (slow.length === 0 || (summary.level === "warning" && !isNeeded)) return summary;
   return {
     level: "warning",
-    text: `${subject} ${slow.length === 1 ? "is" : "are"} slow to respond.`,
+    text: `${subjectOf(slow)} slow to respond${down.length === 0 ? "" : `, and ${subjectOf(down)} not serving`}.`,
     detail: `${isNeeded ? "Some requests may be delayed or fail" : ALL_HEALTHY}. A member that stays silent for five seconds is reported as not responding.`,
   };
+}
+
+/** `a is`, `a and b are`, or `3 members are`. */
+function subjectOf(names: readonly string[], noun = "members"): string {
+  return `${names.length > 2 ? `${names.length} ${noun}` : names.join(" and ")} ${names.length === 1 ? "is" : "are"}`;
 }
 
 function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary {
@@ -111,15 +143,14 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
       `${name} cannot reach any ${known.answering.size === 1 ? "other member" : "serving region"} and has no quorum.`,
       `This is one member's view: either the other members are down, or ${name} is isolated from a cluster that is still running. To query each member directly: kvorum status`,
     );
-  const intact = (): Topology[] => reached.filter((view) => marginOf(view, known.serving).spare >= 0);
   if (reads.spare < 0)
     return failing(
-      `${reads.share === 1 ? "Keys" : shareText(reads)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
-      `From the perspective of ${name}, ${lossText(reads.view, regions.length > 1 ? intact() : null)} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
+      `${reads.share === 1 ? "Keys" : shareText(reads.share)}${reads.of}${reads.where} have no quorum${known.isMinority === true ? `, as seen from ${name}` : ""}.`,
+      `From the perspective of ${name}, ${lossText(reads.view, known.serving)} With the 'siblings' and 'lww' policies, SET and DEL succeed only if other members can stand in for the missing replicas. For the next step, run: kvorum status`,
     );
   if (writes.spare < 0)
     return failing(
-      `All keys are readable, but ${writes.share === 1 ? "keys" : shareText(writes)}${writes.of}${writes.where} cannot accept new values.`,
+      `All keys are readable, but ${writes.share === 1 ? "keys" : shareText(writes.share)}${writes.of}${writes.where} cannot accept new values.`,
       "Too many replicas of these keys have a full disk.",
     );
   const { spare, of } = writes;
@@ -127,11 +158,13 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
     spare === 0
       ? "no further member failure can be tolerated"
       : `${NUMBERS[spare] ?? `${spare} more members`} can fail safely`;
-  if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable);
+  if (unreachable.length > 0) return partitionedSummary(name, reached, unreachable, known.serving);
   const takeover = takeoverSummary(topology);
   if (takeover !== null) return takeover;
-  if (known.hasBrokenLinks === true) return BROKEN_LINKS;
-  if (known.hasUnsteadyLinks === true) return UNSTEADY_LINKS;
+  if (known.hasBrokenLinks === true) {
+    const text = spare > 0 ? BROKEN_LINKS : `${BROKEN_LINKS.slice(0, -1)}, and ${margin}${writes.where}.`;
+    return { level: "warning", text, detail: BROKEN_LINKS_DETAIL };
+  }
   if (spare > 0)
     return {
       level: "ok",
@@ -146,18 +179,16 @@ function summaryOf(topology: Topology, known: ClusterObservation): HealthSummary
 }
 
 /**
- * Describes which requests fail while the region of `view` lacks a quorum. `intact` has the regions with
- * quorums, and is null in a cluster of one region. Conditional writes depend on the regions that decide, not
- * on the client's.
+ * Describes which requests fail while the region of `view` lacks a quorum. Conditional writes depend on the
+ * regions that decide, not on the client's.
  */
-function lossText(view: Topology, intact: readonly Topology[] | null): string {
-  if (intact === null)
+function lossText(view: Topology, serving: ReadonlySet<MemberId>): string {
+  if (view.regions.length === 1)
     return "reads and conditional writes of these keys fail, and so do all writes with the 'strong' and 'merge' policies.";
   const stored = view.namespaces.filter((info) => isIn(info, view.region));
   const merged = stored.filter(({ policy }) => POLICIES[policy].decidedBy === "each");
-  const decided = stored.filter((info) => !merged.includes(info));
-  const served = decided.filter((info) => isDecidedBy(intact, info));
-  const refused = decided.filter((info) => !served.includes(info));
+  const refused = refusedIn(view, serving).filter((info) => !merged.includes(info));
+  const served = stored.filter((info) => !merged.includes(info) && !refused.includes(info));
   return [
     "local reads of these keys fail in that region.",
     merged.length === 0 ? "" : ` All writes to ${namesText(merged)} also fail in that region.`,
@@ -168,16 +199,15 @@ function lossText(view: Topology, intact: readonly Topology[] | null): string {
   ].join("");
 }
 
-/** Whether the regions of `views` can decide the namespace's conditional writes without any others. */
-function isDecidedBy(views: readonly Topology[], info: Topology["namespaces"][number]): boolean {
-  if (views[0] === undefined || isSuspended(info)) return false;
-  const { regions, from = regions } = decisionOf(views[0], info);
-  return [regions, from].every((list) =>
-    holdsForMajority(list, (id) => views.some(({ region }) => region === id)),
+/** The namespaces in which the region of `view` refuses the conditional writes of some keys. */
+function refusedIn(view: Topology, serving: ReadonlySet<MemberId>): NamespaceInfo[] {
+  const availabilityOf = availabilityIn(view, (id) => serving.has(id));
+  return view.namespaces.filter(({ id }) =>
+    availabilityOf(id).some(({ conditionalWrites }) => !conditionalWrites),
   );
 }
 
-function isSuspended(info: Topology["namespaces"][number]): boolean {
+function isSuspended(info: NamespaceInfo): boolean {
   return info.decision.from !== undefined && !decidesByMajority(info);
 }
 
@@ -186,13 +216,14 @@ function partitionedSummary(
   name: string,
   reached: readonly Topology[],
   unreachable: readonly Topology[],
+  serving: ReadonlySet<MemberId>,
 ): HealthSummary {
   const [here, there] = [reached, unreachable].map((views) =>
     views.map((view) => localRegion(view).name).join(views.length === 2 ? " and " : ", "),
   );
   const namespaces = unreachable[0]?.namespaces ?? [];
   const missing = namespaces.filter((info) => !reached.some(({ region }) => isIn(info, region)));
-  const refused = namespaces.filter((info) => !missing.includes(info) && !isDecidedBy(reached, info));
+  const refused = [...new Set(reached.flatMap((view) => refusedIn(view, serving)))];
   const detail = [
     refused.length === 0 ? "" : `Rejected here: ${decidedText(refused)}.`,
     missing.length === 0 ? "" : `No reachable region stores ${namesText(missing)}.`,
@@ -214,29 +245,16 @@ function worstFirst(a: Margin, b: Margin): number {
   return b.share - a.share || a.spare - b.spare;
 }
 
-/** Rounds so that neither a few keys nor nearly all are mistaken for none or all. */
-function shareText({ share }: Margin): string {
-  return `${Math.min(99, Math.ceil(100 * share))}% of the keys`;
-}
-
-/** For each partition, how many of its `n` replicas may still fail. Negative if it has no quorum. */
-export function sparesOf(view: Topology, n: number, counting: ReadonlySet<MemberId>): number[] {
-  return view.preferenceLists.map((_, partition) => {
-    const { members, extra } = electorateOf(view, n, partition);
-    return members.filter((id) => counting.has(id)).length - replicasNeeded(QUORUM, members.length, extra);
-  });
-}
-
 /** The margin of the namespaces that are worst off in the region from which `view` is seen. */
 function marginOf(view: Topology, counting: ReadonlySet<MemberId>): Margin {
-  const namespaces = view.namespaces.filter((info) => isIn(info, view.region));
-  const margins = [...new Set(namespaces.map(({ n }) => n))].map((n): Margin => {
-    const spares = sparesOf(view, n, counting);
-    const of = ` of ${namesText(namespaces.filter((info) => info.n === n))}`;
+  const availabilityOf = availabilityIn(view, (id) => counting.has(id));
+  const namespaces = view.namespaces.filter(({ id }) => availabilityOf(id).length > 0);
+  const margins = [...groupBy(namespaces, ({ n }) => n).values()].map((group): Margin => {
+    const partitions = availabilityOf(group[0]?.id ?? 0);
     return {
-      spare: Math.min(...spares),
-      share: spares.filter((spare) => spare < 0).length / spares.length,
-      of,
+      spare: Math.min(...partitions.map(({ spare }) => spare)),
+      share: failingShare(partitions, ({ spare }) => spare >= 0),
+      of: ` of ${namesText(group)}`,
     };
   });
   const [worst = { spare: view.replicas, share: 0, of: "" }] = margins.toSorted(worstFirst);

@@ -1,9 +1,19 @@
 /** Reports unreachable regions, and which requests the responding regions reject as a result. */
-import { holdsForMajority } from "@kvorum/core/for-clients";
-import { type Decision, type Placement, canVote, hasMajority } from "./deciders.ts";
+import type { Placement } from "./deciders.ts";
 import { type ObservedMember, responds, serves } from "./health.ts";
 import { type RegionLink, cutFrom } from "./region-links.ts";
-import { POLICIES, type ConflictPolicy, decidesByMajority } from "@kvorum/core";
+import {
+  type Availability,
+  type ConflictPolicy,
+  type MemberId,
+  type NamespaceInfo,
+  POLICIES,
+  SYSTEM_NAMESPACE,
+  type Topology,
+  availabilityIn,
+  seenFrom,
+  votersAwaited,
+} from "@kvorum/core";
 import { groupBy } from "./group-by.ts";
 
 interface Namespace {
@@ -13,11 +23,14 @@ interface Namespace {
 
 export const SYSTEM_REQUESTS = "user changes and feed reads";
 
-/** Describes all silent regions and broken links between regions in a single error, if there are any. */
+/**
+ * Describes all silent regions and broken links between regions in a single error, if there are any. Without
+ * the `topology`, it leaves out which requests fail.
+ */
 export function outageErrors(
   seen: readonly ObservedMember[],
   links: readonly RegionLink[],
-  placement: Placement,
+  { topology, ...placement }: Placement,
 ): string[] {
   const responding = [...new Set(links.map(({ from }) => from))];
   const silent = [...new Set(links.map(({ to }) => to))].filter(
@@ -48,7 +61,12 @@ export function outageErrors(
         cuts.some(({ from, to }) => from === name || (to === name && responding.includes(name))),
     )
     .map(({ name }) => name);
-  const byRejected = groupBy(affected, (region) => rejectedIn(region, seen, links, placement).join("; "));
+  const byRejected =
+    topology === undefined
+      ? []
+      : groupBy(affected, (region) =>
+          rejectedIn(seenFrom(topology, region), countingFor(region, seen, links)).join("; "),
+        );
   const effects = [...byRejected].map(([rejected, regions]) =>
     rejected === ""
       ? `With the default quorums, all requests still work in ${regions.join(", ")}.`
@@ -73,41 +91,12 @@ function cutTexts(cuts: readonly RegionLink[]): string[] {
   return [`${worst} cannot reach ${others.join(", ")}.`, ...cutTexts(rest)];
 }
 
-type Decided = Pick<Placement["namespaces"][number], "policy" | "hasGlobalKeys"> & Decision;
-
-/** Whether the regions for which `hasQuorum` holds can decide. Always true if each region decides. */
-function isDecided(namespace: Decided, hasQuorum: (region: string) => boolean): boolean {
-  const { decides, before } = namespace;
-  if (decides.length > 0 && !hasMajority(decides, hasQuorum)) return false;
-  return before.length === 0 || (decidesByMajority(namespace) && hasMajority(before, hasQuorum));
-}
-
-/** Whether reads need a quorum in the client's region. Under `strong`, other regions can stand in. */
-function readsLocally({ policy, decides }: Decided): boolean {
-  return !POLICIES[policy].hasSerialReads || decides.length === 0;
-}
-
-/**
- * The requests for a namespace that work in `region`, if it can use the quorums of the regions for which
- * `hasQuorum` holds. `plain` stands for reads, and for plain writes. With `none`, reads fail, though other
- * regions may still decide conditional writes.
- */
-export function servedIn(
-  region: string,
-  namespace: Decided,
-  hasQuorum: (region: string) => boolean,
-): "all" | "plain" | "none" {
-  if (readsLocally(namespace) && !hasQuorum(region)) return "none";
-  if (isDecided(namespace, hasQuorum)) return "all";
-  return POLICIES[namespace.policy].hasPlainWrites ? "plain" : "none";
-}
-
 /** The members that count in quorums for `region`'s clients, even if silent to the observer. */
 export function countingFor(
   region: string,
   seen: readonly ObservedMember[],
   links: readonly RegionLink[],
-): ObservedMember[] {
+): Set<MemberId> {
   // A request needs both directions of a link.
   const cut = [
     ...cutFrom(links, region),
@@ -115,34 +104,54 @@ export function countingFor(
   ];
   const peers = seen.flatMap(({ member, status }) => (member.region === region ? (status?.peers ?? []) : []));
   const up = new Set(peers.filter(({ state }) => state === "up").map(({ name }) => name));
-  return seen.filter(
-    (one) => !cut.includes(one.member.region) && (responds(one) ? serves(one) : up.has(one.member.name)),
-  );
+  const counts = (one: ObservedMember): boolean =>
+    !cut.includes(one.member.region) && (responds(one) ? serves(one) : up.has(one.member.name));
+  return new Set(seen.filter(counts).map(({ member }) => member.id));
 }
 
-function rejectedIn(
-  region: string,
-  seen: readonly ObservedMember[],
-  links: readonly RegionLink[],
-  { namespaces, deciders }: Placement,
-): string[] {
-  const counting = new Set(countingFor(region, seen, links).map(({ member }) => member.name));
-  const hasQuorum = (other: string): boolean =>
-    holdsForMajority(
-      seen.filter(({ member }) => member.region === other),
-      ({ member }) => counting.has(member.name),
+/** Names the requests that fail in the region from which `view` is seen. */
+function rejectedIn(view: Topology, counting: ReadonlySet<MemberId>): string[] {
+  const counts = (member: MemberId): boolean => counting.has(member);
+  const availabilityOf = availabilityIn(view, counts);
+  const describe = (
+    namespaces: readonly NamespaceInfo[],
+    works: (partition: Availability) => boolean,
+    textOf: (failing: readonly NamespaceInfo[]) => string,
+  ): string[] =>
+    [...groupBy(namespaces, ({ id }) => shareText(failingShare(availabilityOf(id), works)))].flatMap(
+      ([share, group]) =>
+        share === "none" ? [] : `${textOf(group)}${share === "all" ? "" : `, for ${share}`}`,
     );
-  const served = namespaces.filter(
-    ({ regions, change }) => (regions?.includes(region) ?? true) && change?.region !== region,
-  );
-  const local = served.filter((each) => readsLocally(each) && !hasQuorum(region));
-  const { decides, before } = deciders.system;
+  const { namespaces } = view;
   return [
-    decidedText(served.filter((each) => !isDecided(each, hasQuorum))),
-    local.length === 0 ? "" : `requests that need a local quorum in ${namespacesText(local)}`,
-    canVote(deciders, (member) => counting.has(member)) ? "" : "cluster changes",
-    servedIn(region, { policy: "strong", decides, before }, hasQuorum) === "all" ? "" : SYSTEM_REQUESTS,
-  ].filter((text) => text !== "");
+    ...describe(
+      namespaces.filter(({ policy }) => POLICIES[policy].decidedBy === "majority"),
+      ({ conditionalWrites }) => conditionalWrites,
+      decidedText,
+    ),
+    ...describe(
+      namespaces.filter(({ policy }) => !POLICIES[policy].hasSerialReads),
+      ({ reads }) => reads,
+      (failing) => `requests that need a local quorum in ${namespacesText(failing)}`,
+    ),
+    ...(votersAwaited(view, counts).length === 0 ? [] : ["cluster changes"]),
+    ...(availabilityOf(SYSTEM_NAMESPACE).every(({ conditionalWrites }) => conditionalWrites)
+      ? []
+      : [SYSTEM_REQUESTS]),
+  ];
+}
+
+export function failingShare(
+  partitions: readonly Availability[],
+  works: (one: Availability) => boolean,
+): number {
+  return partitions.filter((partition) => !works(partition)).length / (partitions.length || 1);
+}
+
+/** Rounds so that neither a few keys nor nearly all are mistaken for none or all. */
+export function shareText(share: number): string {
+  if (share === 0 || share === 1) return share === 0 ? "none" : "all";
+  return `${Math.min(99, Math.ceil(100 * share))}% of the keys`;
 }
 
 /** Names the requests in `namespaces` that need the deciding regions. */

@@ -19,8 +19,17 @@ interface Suspect {
 
 const ADVICE = "see docs/runbooks/unsteady.md";
 
+/** A member, region or link that keeps failing and recovering. */
+export interface UnsteadyPart {
+  /** Its name, as the subject of a sentence. */
+  readonly subject: string;
+  /** The member, or both ends of a link between members. Empty for regions. */
+  readonly members: readonly string[];
+  readonly finding: string;
+}
+
 /** Both ends of a bad link complain, so each finding blames the part that explains the most complaints. */
-export function unsteadyLinks(seen: readonly ObservedMember[]): string[] {
+export function unsteadyParts(seen: readonly ObservedMember[]): UnsteadyPart[] {
   const members = new Map(seen.map(({ member }) => [member.name, member]));
   let left = seen.flatMap(({ member: by, status }) =>
     (status?.peers ?? []).flatMap(({ name, unsteady: lapses }): Complaint[] => {
@@ -28,10 +37,10 @@ export function unsteadyLinks(seen: readonly ObservedMember[]): string[] {
       return lapses === null || of === undefined ? [] : [{ by, of, lapses }];
     }),
   );
-  const found: string[] = [];
+  const found: UnsteadyPart[] = [];
   for (let suspect = likeliest(left); suspect !== undefined; suspect = likeliest(left)) {
     const explained = new Set(suspect.complaints);
-    found.push(`${findingOf(suspect)}; ${ADVICE}`);
+    found.push(partOf(suspect));
     left = left.filter((complaint) => !explained.has(complaint));
   }
   return found;
@@ -49,7 +58,7 @@ function likeliest(complaints: readonly Complaint[]): Suspect | undefined {
   return suspects.toSorted((a, b) => b.complaints.length - a.complaints.length)[0];
 }
 
-function findingOf({ level, name, complaints }: Suspect): string {
+function partOf({ level, name, complaints }: Suspect): UnsteadyPart {
   const against = complaints.filter(({ of }) => of[level] === name);
   const others = new Set(complaints.map(({ by, of }) => (by[level] === name ? of[level] : by[level])));
   const isOneLink = others.size === 1 && against.length < complaints.length;
@@ -66,5 +75,9 @@ function findingOf({ level, name, complaints }: Suspect): string {
   const texts = symptoms.flatMap(([text, count]) =>
     count === 0 ? [] : `${text} ${count === 1 ? "once" : `${count} times`}`,
   );
-  return `${subject} is unsteady: in the last minute, it ${texts.join(" and ")}`;
+  return {
+    subject,
+    members: level === "region" ? [] : [name, ...(isOneLink ? others : [])],
+    finding: `${subject} is unsteady: in the last minute, it ${texts.join(" and ")}; ${ADVICE}`,
+  };
 }

@@ -1,3 +1,4 @@
-/** The request checks and errors shared by members and the console server of `kvorum dev`. */
+/** The request checks, errors and files shared by members and the console server of `kvorum dev`. */
 export { isCrossOrigin, isOwnHost } from "./host-check.ts";
 export { PROBLEM_TYPE, HttpProblem } from "./problem.ts";
+export { ConsoleFiles } from "./console-files.ts";

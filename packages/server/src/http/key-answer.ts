@@ -19,13 +19,14 @@ export interface KeyAnswer {
   readonly versions:
     | string
     | readonly { readonly value: ShownValue; readonly dot: string; readonly expiresMs: number }[];
-  readonly ledger:
-    | string
-    | {
-        readonly entries: readonly LedgerEntry[];
-        readonly unavailable: readonly number[];
-        readonly hasMore: boolean;
-      };
+  readonly ledger: string | Ledger;
+}
+
+/** The newest entries of a key or, as the answer of `/v1/console/conflicts`, of a namespace. */
+export interface Ledger {
+  readonly entries: readonly LedgerEntry[];
+  readonly unavailable: readonly number[];
+  readonly hasMore: boolean;
 }
 
 /** Who made a write, as `commands/kv/writers.ts` names it, and when, in ms since 1970. */
@@ -44,6 +45,7 @@ export interface ShownValue {
 
 /** A dropped version, and who has logged it. `value` is a description if the ledger has no value. */
 export interface LedgerEntry {
+  readonly keyBase64: string;
   readonly atMs: number;
   readonly members: readonly number[];
   readonly kind: string;
@@ -54,5 +56,11 @@ export interface LedgerEntry {
   readonly value: ShownValue | string;
 }
 
-/** The value that GET would return, or null, for `/v1/console/key-summary`. `expiresMs` 0 means never. */
-export type KeySummary = { readonly type: string; readonly bytes: number; readonly expiresMs: number } | null;
+/** The value that GET would return, for `/v1/console/key-summary`. `expiresMs` 0 means never. */
+export interface KeySummary {
+  readonly type: string;
+  readonly bytes: number;
+  readonly expiresMs: number;
+  /** The number of values, which is more than one if the key has siblings. */
+  readonly values: number;
+}

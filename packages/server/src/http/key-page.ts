@@ -3,12 +3,14 @@ import { type Bytes, EMPTY_BYTES, decodeItems } from "@kvorum/core";
 import * as z from "zod";
 import { decodeScore } from "../programs/commands/scores.ts";
 import type { HttpSession } from "./http-session.ts";
-import type { KeyAnswer, KeySummary, LedgerEntry, ShownValue } from "./key-answer.ts";
+import type { KeyAnswer, KeySummary, Ledger, LedgerEntry, ShownValue } from "./key-answer.ts";
 import { read } from "./keys.ts";
 import { HttpProblem } from "./problem.ts";
 
 const SHOWN_BYTES_MAX = 2_048;
 const SHOWN_ITEMS_MAX = 100;
+/** Several replicas may log one conflict, so this many entries describe fewer conflicts. */
+const CONFLICTS_MAX = 30;
 
 const bytes = z.instanceof(Buffer);
 const text = bytes.transform(String);
@@ -44,6 +46,7 @@ const CONFLICTS = z.object({
     z.object({
       at_ms: number,
       member: number,
+      key: bytes.transform((key) => key.toString("base64")),
       kind: text,
       dot: text,
       writer: text,
@@ -84,14 +87,26 @@ export async function keyAnswerOf(client: HttpSession, namespace: string, key: B
 }
 
 /** Reads a key without read repair, for the list of keys. Rejects with `HttpProblem` if it cannot be read. */
-export async function keySummaryOf(client: HttpSession, namespace: string, key: Bytes): Promise<KeySummary> {
-  const [first] = (await read({ client, namespace, key }, { repair: "none" })).versions;
+export async function keySummaryOf(
+  client: HttpSession,
+  namespace: string,
+  key: Bytes,
+): Promise<KeySummary | null> {
+  const { versions } = await read({ client, namespace, key }, { repair: "none" });
+  const [first] = versions;
   if (first === undefined) return null;
   return {
     type: first.type?.toString() ?? "string",
     bytes: first.value.length,
     expiresMs: first.expires_ms ?? 0,
+    values: versions.length,
   };
+}
+
+/** The newest conflicts of a namespace. Rejects with `HttpProblem` if they cannot be listed. */
+export async function recentConflictsOf(client: HttpSession, namespace: string): Promise<Ledger> {
+  const words = ["KV.CONFLICTS", "NAMESPACE", namespace, "COUNT", String(CONFLICTS_MAX)] as const;
+  return ledgerOf(CONFLICTS.parse(await client.call(null, words)));
 }
 
 function errorText(error: unknown): string {
@@ -100,15 +115,16 @@ function errorText(error: unknown): string {
 }
 
 /** Several replicas log the same version, so their entries are merged. */
-function ledgerOf({ conflicts, unavailable, cursor }: z.output<typeof CONFLICTS>): KeyAnswer["ledger"] {
+function ledgerOf({ conflicts, unavailable, cursor }: z.output<typeof CONFLICTS>): Ledger {
   const entries = new Map<string, LedgerEntry>();
   for (const conflict of conflicts) {
     const { at_ms: atMs, member, kind, dot, winner, version, bytes: size, type, value } = conflict;
     // Under `merge`, different parts of one version can lose in different joins.
-    const id = `${dot} ${value?.toString("latin1")}`;
+    const id = `${conflict.key} ${dot} ${value?.toString("latin1")}`;
     const members = [...(entries.get(id)?.members ?? []), member].toSorted((a, b) => a - b);
     const dropped = version === "value" ? value && previewOf(value, type) : version;
     entries.set(id, {
+      keyBase64: conflict.key,
       atMs,
       members,
       kind,

@@ -124,6 +124,7 @@ test("namespaces with the same n are reported together, and a single replica is 
     name: `name-${index + 1}`,
     policy: "siblings" as const,
     n: 1,
+    decision: { regions: [1], since: 0, actorEpoch: 0 },
   }));
   const single = Object.assign(alone, { topology: { ...topology, namespaces } });
   expect(readiness(single, "traffic").ready).toBe(true);

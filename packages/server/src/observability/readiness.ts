@@ -4,13 +4,11 @@
  * partition that the member replicates has a quorum without the stopping member.
  */
 import {
-  isIn,
-  regionOf,
-  replicasOf,
   type MemberApi,
   type MemberId,
   type MemberState,
   type MemberStatus,
+  availabilityIn,
   localRegion,
 } from "@kvorum/core";
 import type { CertificateStatus } from "../tls/certificates.ts";
@@ -160,45 +158,25 @@ function missingQuorums(
   if (gone !== null) for (const id of [gone, ...leaving]) up.delete(id);
   // A restart must not make a quorum depend on an unsteady member.
   if (gone !== null) for (const id of up) if (member.routing.avoids(id)) up.delete(id);
-  const namesByN = new Map<number, string[]>();
-  const region = regionOf(topology, member.id);
-  const own = topology.namespaces.filter((info) => isIn(info, region));
-  for (const { name, n } of own) namesByN.set(n, [...(namesByN.get(n) ?? []), name]);
-  return [...namesByN].flatMap(([n, names]) => {
-    const { held, short, unavailable } = shortPartitions(member, n, up);
-    if (short === 0) return [];
+  const availabilityOf = availabilityIn(topology, (id) => up.has(id));
+  const own = topology.namespaces.filter(({ id }) => availabilityOf(id).length > 0);
+  return [...new Set(own.map(({ n }) => n))].flatMap((n) => {
+    const group = own.filter((info) => info.n === n);
+    const names = group.map(({ name }) => name);
+    const held = availabilityOf(group[0]?.id ?? 0).filter(({ replicas }) => replicas.includes(member.id));
+    const short = held.filter(({ spare }) => spare < 0);
+    const needed = new Set(short.flatMap(({ replicas }) => replicas));
+    const unavailable = topology.members.flatMap(({ id, name }) =>
+      needed.has(id) && !up.has(id) ? name : [],
+    );
+    if (short.length === 0) return [];
     const shown = names.length > NAMES_SHOWN ? [...names.slice(0, NAMES_SHOWN), "..."] : names;
     const where = names.length === 1 ? `namespace ${names[0]}` : `namespaces ${shown.join(", ")}`;
     // This sentence has no counts: each member knows only its own, and the CLI merges equal sentences.
     const text =
       gone !== null
         ? `keys of ${where} would have no quorum without ${unavailable.join(", ")}`
-        : `${short} of ${held} partitions of ${where} have no quorum: this member cannot reach ${unavailable.join(", ")}`;
+        : `${short.length} of ${held.length} partitions of ${where} have no quorum: this member cannot reach ${unavailable.join(", ")}`;
     return [{ code: "quorum" as const, text }];
   });
-}
-
-interface Short {
-  /** `held` counts the partitions that this member replicates, and `short` those without a quorum. */
-  readonly held: number;
-  readonly short: number;
-  /** Names of the unavailable replicas of the partitions without a quorum. */
-  readonly unavailable: readonly string[];
-}
-
-function shortPartitions({ id: self, topology }: MemberApi, n: number, up: ReadonlySet<MemberId>): Short {
-  const unavailable = new Set<MemberId>();
-  let held = 0;
-  let short = 0;
-  for (let partition = 0; partition < topology.preferenceLists.length; partition++) {
-    const replicas = replicasOf(topology, n, partition);
-    if (!replicas.includes(self)) continue;
-    held++;
-    const gone = replicas.filter((replica) => !up.has(replica));
-    if (replicas.length - gone.length > replicas.length / 2) continue;
-    short++;
-    for (const replica of gone) unavailable.add(replica);
-  }
-  const names = topology.members.filter(({ id }) => unavailable.has(id)).map(({ name }) => name);
-  return { held, short, unavailable: names };
 }

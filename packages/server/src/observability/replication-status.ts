@@ -1,5 +1,14 @@
 /** Sums up a member's view of replication, in a size that does not depend on the number of members. */
-import type { MemberStatus, Topology } from "@kvorum/core";
+import {
+  type Availability,
+  type MemberId,
+  type MemberStatus,
+  type Topology,
+  availabilityIn,
+  fromAll,
+  isServedIn,
+  localRegion,
+} from "@kvorum/core";
 
 /** The number of members named as the targets of hints. */
 const TARGETS_MAX = 4;
@@ -28,6 +37,16 @@ export interface ReplicationStatus {
   readonly repairedKeys: number;
 }
 
+/** The partitions of a region that lack a quorum even for its namespace with the most replicas. */
+export function partitionsWithoutQuorum(
+  view: Topology,
+  serves: (member: MemberId) => boolean,
+): Availability[] {
+  const [widest] = view.namespaces.filter((info) => isServedIn(info, view.region)).sort((a, b) => b.n - a.n);
+  const partitions = widest === undefined ? [] : availabilityIn(view, serves)(widest.id);
+  return partitions.filter(({ replicas, spare }) => replicas.length > 0 && spare < 0);
+}
+
 export function replicationStatus(topology: Topology, status: MemberStatus): ReplicationStatus {
   const { exchanges, exchangeTotals, regions, hints } = status.maintenance;
   const unavailable = new Set([
@@ -35,20 +54,20 @@ export function replicationStatus(topology: Topology, status: MemberStatus): Rep
     ...status.peers.flatMap(({ id, state, code }) => (state === "up" || code === "SLOW" ? [] : id)),
     ...topology.members.flatMap(({ id, state }) => (state === "lost" ? id : [])),
   ]);
-  const countsOf = ({ name, preferenceLists }: Topology["regions"][number]) => {
-    const counts = { name, partitions: 0, underReplicated: 0, withoutMajority: 0 };
-    for (const { replicas } of preferenceLists) {
-      if (replicas.length > 0) counts.partitions++;
-      const missing = unavailable.size === 0 ? 0 : replicas.filter((id) => unavailable.has(id)).length;
-      if (missing > 0) counts.underReplicated++;
-      if (missing > 0 && 2 * missing >= replicas.length) counts.withoutMajority++;
-    }
-    return counts;
+  const countsOf = (view: Topology) => {
+    const lists = view.preferenceLists.filter(({ replicas }) => replicas.length > 0);
+    const { length } = lists.filter(({ replicas }) => replicas.some((id) => unavailable.has(id)));
+    return {
+      name: localRegion(view).name,
+      partitions: lists.length,
+      underReplicated: length,
+      withoutMajority: length === 0 ? 0 : partitionsWithoutQuorum(view, (id) => !unavailable.has(id)).length,
+    };
   };
   const isCompared = exchanges.every((each) => each.inSync === each.partitions);
   const all = [exchangeTotals, ...regions];
   return {
-    regions: topology.regions.map(countsOf),
+    regions: fromAll(topology).map(countsOf),
     hintTargets: hints
       .filter(({ references, copies }) => references + copies > 0)
       .toSorted((a, b) => b.bytes - a.bytes)

@@ -1,9 +1,15 @@
 /** Determines which requests work for each namespace in each region, for the console's table. */
-import { type MemberId, type Topology, fromAll, regionNames, POLICIES } from "@kvorum/core";
+import {
+  type Availability,
+  type MemberId,
+  POLICIES,
+  type Topology,
+  availabilityIn,
+  seenFrom,
+} from "@kvorum/core";
 import type { AdminAnswers } from "../admin/answers.ts";
 import { type ObservedMember, responds } from "../findings/health.ts";
-import { sparesOf } from "../findings/health-summary.ts";
-import { countingFor, servedIn } from "../findings/region-partitions.ts";
+import { countingFor } from "../findings/region-partitions.ts";
 
 type Overview = AdminAnswers["OVERVIEW"];
 
@@ -25,51 +31,30 @@ export function availabilityOf(
   seen: readonly ObservedMember[],
   full: ReadonlySet<MemberId>,
 ): Overview["availability"] {
-  const quorumsAmong = quorumChecks(topology);
   const columns = regions.map(({ name, state }) => {
-    const ids = countingFor(name, seen, links).map(({ member }) => member.id);
+    const counting = countingFor(name, seen, links);
     return {
       name,
       state,
       isHeard: seen.some((one) => one.member.region === name && responds(one)),
-      reads: quorumsAmong(ids),
-      writes: quorumsAmong(ids.filter((id) => !full.has(id))),
+      partitionsOf: availabilityIn(
+        seenFrom(topology, name),
+        (id) => counting.has(id),
+        (id) => full.has(id),
+      ),
     };
   });
   return namespaces.map((namespace) =>
-    columns.map(({ name, state, isHeard, reads, writes }) => {
-      const { n, policy, change } = namespace;
+    columns.map(({ name, state, isHeard, partitionsOf }) => {
       if (state === "announced" || namespace.regions?.includes(name) === false) return "absent";
       if (!isHeard) return "unknown";
-      if (state !== "serving" || change?.region === name) return "moving";
-      const served = servedIn(name, namespace, (region) => reads(region, n));
-      if (served !== servedIn(name, namespace, (region) => writes(region, n)))
-        return POLICIES[policy].hasPlainWrites && writes(name, n) ? "plain" : "full";
-      return served;
+      if (state !== "serving" || namespace.change?.region === name) return "moving";
+      const works = (requests: keyof Availability): boolean =>
+        partitionsOf(namespace.id).every((each) => each[requests]);
+      if (!works("reads")) return "none";
+      if (!POLICIES[namespace.policy].hasPlainWrites) return works("conditionalWrites") ? "all" : "full";
+      if (!works("plainWrites")) return "full";
+      return works("conditionalWrites") ? "all" : "plain";
     }),
   );
-}
-
-/** Whether all keys with `n` replicas have a quorum in `region`. */
-type QuorumCheck = (region: string, n: number) => boolean;
-
-/** Results are cached, because a check visits every partition, and most namespaces need the same ones. */
-function quorumChecks(topology: Topology): (counting: readonly MemberId[]) => QuorumCheck {
-  const names = regionNames(topology);
-  const views = fromAll(topology);
-  const caches = new Map<string, Map<string, boolean>>();
-  return (counting) => {
-    const cache = caches.get(counting.join()) ?? new Map<string, boolean>();
-    caches.set(counting.join(), cache);
-    return (region, n) => {
-      const key = `${n} ${region}`;
-      const view = views[names.indexOf(region)];
-      if (view !== undefined && !cache.has(key))
-        cache.set(
-          key,
-          sparesOf(view, n, new Set(counting)).every((spare) => spare >= 0),
-        );
-      return cache.get(key) === true;
-    };
-  };
 }

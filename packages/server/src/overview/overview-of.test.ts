@@ -5,7 +5,6 @@ import { membersOf } from "../admin/members-of.ts";
 import { decidersOf, namespacesOf } from "../admin/namespaces-of.ts";
 import { regionsOf } from "../admin/regions-of.ts";
 import { findingsOf } from "../findings/findings.ts";
-import { servedIn } from "../findings/region-partitions.ts";
 import type { StatusRow } from "../findings/health.ts";
 import { testPeer } from "../fixtures/resp/canned-status.fixture.ts";
 import { MemoryMember, testMember } from "../fixtures/resp/memory-member.fixture.ts";
@@ -103,7 +102,12 @@ function findingsWith(status: (id: number) => StatusRow | null) {
   const seen = membersOf(member).map((row) => ({ member: row, status: status(row.id), error: "" }));
   return findingsOf(
     seen,
-    { namespaces: namespacesOf(member), regions: regionsOf(member), deciders: decidersOf(member) },
+    {
+      namespaces: namespacesOf(member),
+      regions: regionsOf(member),
+      deciders: decidersOf(member),
+      topology: member.topology,
+    },
     [],
   );
 }
@@ -197,17 +201,6 @@ test("a dead member does not break its region's links", () => {
   expect(links.filter(({ isCut }) => isCut)).toEqual([]);
   expect(members[0]?.condition).toBe("silent");
   expect(findings.errors).toEqual([expect.stringMatching(/^member-1 is not responding/)]);
-});
-
-test("with global keys, conditional writes need only a majority of the regions, also in a takeover", () => {
-  const inRegions = (hasQuorum: string, before: string[] = []): string[] => {
-    const namespace = { policy: "siblings", hasGlobalKeys: true, decides: REGIONS, before } as const;
-    return REGIONS.map((region) => servedIn(region, namespace, (other) => hasQuorum.includes(other)));
-  };
-  expect(inRegions("eu us")).toEqual(["none", "all", "all"]);
-  expect(inRegions("eu")).toEqual(["none", "plain", "none"]);
-  expect(inRegions("eu us", ["eu"])).toEqual(["none", "all", "all"]);
-  expect(inRegions("eu us", ["au"])).toEqual(["none", "plain", "plain"]);
 });
 
 test("a merge namespace is not available in a region without a quorum", () => {

@@ -9,7 +9,7 @@ import {
   regionNames,
 } from "@kvorum/core";
 import { missedIn } from "../admin/advice-answer.ts";
-import { unsteadyLinks } from "../findings/unsteady.ts";
+import { unsteadyParts } from "../findings/unsteady.ts";
 import { findingsOf } from "../findings/findings.ts";
 import {
   type ObservedMember,
@@ -31,8 +31,11 @@ import { regionsOf } from "../admin/regions-of.ts";
 import { availabilityOf } from "./availability.ts";
 import type { MemberReport } from "./report.ts";
 import type { RecentEvent } from "../observability/recent-events.ts";
+import { copiedOf, copiesOf } from "../findings/copies.ts";
+import { partitionsWithoutQuorum } from "../observability/replication-status.ts";
 
 type Overview = AdminAnswers["OVERVIEW"];
+type MemberFacts = Omit<Overview["members"][number], "isUnsteady">;
 type Reported = ObservedMember & { readonly report: MemberReport | undefined; readonly isAvoided: boolean };
 
 const FINDINGS_MAX = 20;
@@ -61,6 +64,7 @@ export function overviewOf(
   };
   const full = ids(({ report }) => report?.advice.some(({ kind }) => kind === "free-disk") === true);
   const isMinority = minorityView(seen) !== null;
+  const unsteady = unsteadyParts(seen);
   const health = healthSummaryOf(topology, {
     self,
     isBootstrapped: reports.get(self)?.status.isBootstrapped !== false,
@@ -73,11 +77,11 @@ export function overviewOf(
     full,
     isMinority,
     hasBrokenLinks: silentLinks(seen, placement.links).length > 0,
-    hasUnsteadyLinks: unsteadyLinks(seen).length > 0,
+    unsteady,
   });
   const { errors, next, warnings, refused, progress, ok } = findingsOf(
     seen,
-    { ...placement, deciders: decidersOf(member) },
+    { ...placement, deciders: decidersOf(member), topology },
     adviceOf(member, seen, isMinority),
     moves,
   );
@@ -88,6 +92,7 @@ export function overviewOf(
     nowMs: member.nowMs(),
     health,
     moves,
+    copied: copiedOf(copiesOf(seen, moves)),
     findings: {
       errors: shortened(errors),
       next: shortened(next),
@@ -96,7 +101,10 @@ export function overviewOf(
       progress: shortened(progress),
       ok,
     },
-    members: memberRows(topology, seen, serving, isMinority),
+    members: memberRows(topology, seen, serving, isMinority).map((row) => ({
+      ...row,
+      isUnsteady: unsteady.some(({ members }) => members.includes(row.name)),
+    })),
     replication: replicationOf(seen),
     events: mergeEvents(seen.map((one) => ({ member: one.member.name, events: one.report?.events ?? [] }))),
     ...placement,
@@ -134,13 +142,11 @@ function memberRows(
   seen: readonly Reported[],
   serving: ReadonlySet<MemberId>,
   isMinority: boolean,
-): Overview["members"] {
+): MemberFacts[] {
   const withoutQuorum = new Set(
     fromAll(topology)
-      .flatMap(({ preferenceLists }) => preferenceLists)
-      .flatMap(({ replicas }) =>
-        2 * replicas.filter((id) => serving.has(id)).length > replicas.length ? [] : replicas,
-      ),
+      .flatMap((view) => partitionsWithoutQuorum(view, (id) => serving.has(id)))
+      .flatMap(({ replicas }) => replicas),
   );
   const reached = reachedIn(seen);
   const responding = new Set(seen.filter(responds).map(({ member }) => member.region));
@@ -153,7 +159,7 @@ function memberRows(
   });
 }
 
-function memberOf(one: Reported, condition: string, hasQuorum: boolean): Overview["members"][number] {
+function memberOf(one: Reported, condition: string, hasQuorum: boolean): MemberFacts {
   const { member, status, report } = one;
   return {
     ...member,

@@ -23,7 +23,7 @@ export function change({ sim }: Pick<Script, "sim">, member: number, spec: Topol
  * serves.
  */
 export function addMember(
-  { sim, codeOf }: Script,
+  { sim, codeOf }: Pick<Script, "sim" | "codeOf">,
   id: number,
   place: { region?: string; zone?: string } = {},
 ): void {

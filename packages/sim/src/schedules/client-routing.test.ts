@@ -137,7 +137,7 @@ testPlanted([
   },
   {
     bug: "the last member of a region turns away clients that other regions can serve",
-    patches: [{ file: FILE, find: '!isForReads && among !== "steady deciders"', replace: "true" }],
+    patches: [{ file: FILE, find: "return reads;", replace: "return spare >= 0;" }],
     run: twoRegions,
     problem: /^the last member of a region/,
   },

@@ -56,7 +56,10 @@ testPlanted([
   {
     bug: "a fallback coordinates a write that all replicas have refused",
     problem: /acknowledged while all replicas were up/,
-    patches: [ANY_REPLICA, patch("coordinator/write/writes.ts", "present < replicas.length ?", "true ?")],
+    patches: [
+      ANY_REPLICA,
+      patch("coordinator/write/writes.ts", "present.length < replicas.length ?", "true ?"),
+    ],
     // Try both kinds of write: a fallback stores a write itself only if it uses its own actor ID, as it does
     // for a write with a context.
     run: (code) => [false, true].flatMap((hasContext) => readAfterWrite(code, [1, 2, 3], fill, hasContext)),

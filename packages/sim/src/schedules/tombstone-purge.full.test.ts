@@ -52,7 +52,10 @@ if (IS_NIGHTLY)
   test.each([
     {
       bug: "GC prepare is sent only once",
-      patches: [patch("repair/tombstone-gc/gc-round.ts", "const PREPARES = 2;", "const PREPARES = 1;")],
+      patches: [
+        patch("repair/tombstone-gc/gc-round.ts", "while (this.#waitLeftMs(first) >= 0)", "if (false)"),
+        patch("repair/tombstone-gc/gc-round.ts", "yield* this.#prepare(first);", ""),
+      ],
     },
     {
       bug: "GC prepare is sent to only one region",

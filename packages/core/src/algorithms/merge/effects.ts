@@ -78,7 +78,7 @@ export function nextVersion(before: Version | null, write: MergeWrite): MergeVer
   const merge = {
     seen,
     reset,
-    // A key created without an expiry yields to any that another region has set since the last reset.
+    // If another region has set a TTL since the last reset, that TTL also applies to this new key.
     expirySet: isExpirySet ? dot : isCreated ? reset : old.expirySet,
     createdMs: isCreated ? nowMs : Math.min(old.createdMs, nowMs),
     changed,

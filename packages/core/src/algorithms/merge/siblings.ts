@@ -10,7 +10,7 @@ import type { LiveValue } from "../../ports/programs.ts";
 import { contextDots, contextWith, entriesWhere } from "../version/causal-context.ts";
 import { type Dot, type Version, compareStamps, issuerOf, sameDot, typeOf } from "../version/dot.ts";
 import { fingerprintOf } from "../version/fingerprint.ts";
-import { isLiveVersion, versionsOf } from "../version/record.ts";
+import { isLiveVersion, metadataOf, versionsOf } from "../version/record.ts";
 import { type SeenContext, hasSeen, seenWith } from "../version/seen-context.ts";
 import { isDecodable } from "./decodable.ts";
 import {
@@ -56,8 +56,8 @@ export function siblingsOf(version: Version): Version[] {
  * is listed as a version of its own, with the dot that readers see.
  */
 export function explainedVersions(record: Bytes | null): Version[] {
-  const versions = versionsOf(record);
-  const values = isDecodable(record) ? versions.flatMap(stringValuesOf) : [];
+  const versions = versionsOf(isDecodable(record) || record === null ? record : metadataOf(record));
+  const values = versions.flatMap(stringValuesOf);
   if (values.length < 2 || !values.flat().some(({ hasContext }) => hasContext)) return versions.toReversed();
   return versions
     .flatMap((version) => {
@@ -67,6 +67,12 @@ export function explainedVersions(record: Bytes | null): Version[] {
     })
     .filter(({ dot }, at, all) => all.findLastIndex((other) => sameDot(other.dot, dot)) === at)
     .sort((a, b) => compareStamps(b.dot, a.dot));
+}
+
+/** The latest of the writes that make up a value, unlike a TTL update or a removal. Null for metadata. */
+export function latestWriteOf(version: Version): Dot | null {
+  const entries = version.kind === "value" && version.merge?.entryTable.length ? entriesOf(version) : [];
+  return entries.length === 0 ? null : latestDotOf(entries);
 }
 
 /** The writes that a version includes, as a causal context. */

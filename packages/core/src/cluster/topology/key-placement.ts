@@ -202,6 +202,13 @@ export class KeyPlacement {
     return this.#decidingElectorates(namespace, slotOfRecordKey(storageKey));
   }
 
+  /** The acceptors of a slot in each deciding region, for a member of any region. None while suspended. */
+  acceptorsOfSlot(namespace: NamespaceId, slot: number): readonly Electorate[] {
+    if (this.isSuspended(namespace)) return [];
+    const isLocal = !this.spansRegions(namespace) && this.decidesHere(namespace);
+    return isLocal ? [this.electorateOf(namespace, slot)] : this.#decidingElectorates(namespace, slot);
+  }
+
   /** The replicas, by region, of which a listing of a slot needs a quorum to see what a read would see. */
   readElectoratesOf(namespace: NamespaceId, slot: number): readonly Electorate[] {
     if (!isReadAcrossRegions(this.#topology, namespace)) return [this.electorateOf(namespace, slot)];

@@ -1,4 +1,5 @@
 /** One attempt to decide a batch, at one ballot: what acceptors have reported, and what to propose. */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { NO_EFFECTS } from "../../algorithms/merge/effects.ts";
 import { type Ballot, isBallot } from "../../algorithms/paxos/ballot.ts";
@@ -66,6 +67,7 @@ export class Attempt {
 
   /** Decides the jobs once a majority has answered. Jobs beyond the CPU limit return to the queue. */
   decide(deps: CoordinatorDeps, acceptors: Acceptors, batch: Batch): Decision {
+    assert(this.proposal === null, "an attempt proposes at most one value with its ballot");
     const { ballot, promises } = this;
     const base = promises.base();
     const rules = batchRules(deps, acceptors, ballot, promises.actorFloor);

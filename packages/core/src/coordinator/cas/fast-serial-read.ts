@@ -3,6 +3,7 @@
  * nothing newer, that record is the answer. It costs the same as a quorum read. Otherwise the key's proposer
  * decides.
  */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -181,6 +182,10 @@ export class FastSerialRead extends CoordinatorOperation implements RecordHandle
     if (plan.needsRound || (rules.hasGlobalKeys && !this.#acceptors.hasHeardOwnRegion)) this.#giveUp();
     else if (!this.#acceptors.agreeOnExpiry(this.#own, plan)) this.#askMajority();
     else {
+      assert(
+        this.#promises.isClean && this.#acceptors.poll.isReached,
+        "a serial read is answered without a round only if a majority holds the same committed record",
+      );
       this.#end();
       answerAll(this.deps, plan, null);
     }

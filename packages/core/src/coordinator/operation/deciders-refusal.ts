@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { hasQuorum } from "../../algorithms/quorum/regions.ts";
 import { namesOfRegions, neededRegionsText } from "../../algorithms/ring/regions.ts";
-import { namespaceOfRecordKey } from "../../storage/keyspace.ts";
+import { namespaceOfRecordKey, slotOfRecordKey } from "../../storage/keyspace.ts";
 import type { CoordinatorDeps } from "./coordination.ts";
 import type { Refusal } from "./request-checks.ts";
 
@@ -22,9 +22,7 @@ export function unreachableText({ topology, placement }: CoordinatorDeps, storag
 /** The refusal that a conditional write of the key is known to get from here, or null. */
 export function decidersRefusal(deps: CoordinatorDeps, storageKey: Bytes): Refusal | null {
   const { self, peers, placement } = deps;
-  const acceptors = placement.spansRegions(namespaceOfRecordKey(storageKey))
-    ? placement.acceptorsOf(storageKey)
-    : [{ members: placement.decidersOfRecordKey(storageKey), extra: 0 as const }];
+  const acceptors = placement.acceptorsOfSlot(namespaceOfRecordKey(storageKey), slotOfRecordKey(storageKey));
   if (hasQuorum(acceptors, (member) => member === self || peers.reachable(member))) return null;
   return { code: "QUORUM", text: unreachableText(deps, storageKey) };
 }

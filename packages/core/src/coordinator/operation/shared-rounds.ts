@@ -6,6 +6,7 @@
  * A request never joins a round that began before it arrived, because that round could miss a write
  * acknowledged in between.
  */
+import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Timers } from "../../control/timers.ts";
@@ -121,12 +122,17 @@ export abstract class SharedRounds<Asked extends Shareable> {
     round.waiting = null;
     this.#unregister(round);
     if (waiting === null) return;
+    assert(waiting.length <= WAITING_MAX, "a limited number of requests share a round");
     const next = this.newRound(waiting);
     next.hasWaited = true;
     this.#begin(next);
   }
 
   #wait(round: SharedRound<Asked>, asked: Asked): void {
+    assert(
+      this.#rounds[tableIndexOf(asked.storageKey)] === round,
+      "a request waits for its key's current round",
+    );
     if (round.waiting === null && round.lingersFor === 0) this.#continueAfter(round, WAIT_MS_MAX);
     if (round.waiting === null) round.waiting = [asked];
     else round.waiting.push(asked);

@@ -1,4 +1,5 @@
 /** Reads a majority in each region that has the namespace, and so sees writes acknowledged in any. */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId } from "../../model/member.ts";
@@ -73,6 +74,7 @@ export class EachRegionGet implements GetHandler, GetResult {
 
   /** Merges the result of one region's read, and answers when all regions are done. */
   onGet(region: RegionId, result: GetResult): void {
+    assert(this.#left > 0, "each region's read answers once");
     if (result instanceof GetOperation) this.#record = mergeRecords(this.#record, result.record);
     this.answered.push(...result.answered);
     this.r += result.r;

@@ -189,6 +189,8 @@ export interface Explanation {
   readonly refusal?: { readonly code: OutcomeCode; readonly text: string };
   /** Set if a replica holds siblings of a `merge` namespace, so that reads show their join. */
   readonly merged?: true;
+  /** Set if their join still has several values, because they were written with a context. */
+  readonly keepsSiblings?: true;
 }
 
 export interface ExplainHandler {

@@ -12,13 +12,11 @@ import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId } from "../../model/namespace.ts";
 import type { StorageHandler } from "../../ports/storage.ts";
 import { EACH_QUORUM } from "../../algorithms/quorum/needed.ts";
-import { hasQuorum } from "../../algorithms/quorum/regions.ts";
-import { slotsOfPartition } from "../../algorithms/ring/placement.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { msOfHlc } from "../../algorithms/version/hlc.ts";
 import { bool, decode, encode, fields, list, u16, u64 } from "../../wire/codec.ts";
 import { metadataKey, recordKey } from "../../storage/keyspace.ts";
-import { decidersRefusal } from "../operation/deciders-refusal.ts";
+import { type Availability, availabilityIn } from "../../cluster/topology/availability.ts";
 import { type CoordinatorDeps, exceedsMajority } from "../operation/coordination.ts";
 import { quorumRefusal } from "../operation/quorum-refusal.ts";
 import { refusalOfKeys } from "../read/global-key-refusal.ts";
@@ -172,17 +170,17 @@ export class Flushes {
    * Whether the delete of a global key would fail, so that a flush must first make sure that there is none.
    */
   #lacksDeciders(namespace: NamespaceId): boolean {
-    const { placement, topology } = this.#deps;
-    const { length } = topology.preferenceLists;
-    const isRefused = (partition: number): boolean =>
-      decidersRefusal(
-        this.#deps,
-        recordKey(slotsOfPartition(partition, length).first, namespace, EMPTY_BYTES),
-      ) !== null;
-    return (
-      placement.hasGlobalKeys(namespace) &&
-      topology.preferenceLists.some((_, partition) => isRefused(partition))
-    );
+    const isRefused = ({ conditionalWrites }: Availability): boolean => !conditionalWrites;
+    return this.#deps.placement.hasGlobalKeys(namespace) && this.#availabilityOf(namespace).some(isRefused);
+  }
+
+  /** Full disks do not count, because they keep a reserve for deletes. */
+  #availabilityOf(namespace: NamespaceId): readonly Availability[] {
+    return availabilityIn(this.#deps.topology, (member) => this.#isReachable(member))(namespace);
+  }
+
+  #isReachable(member: MemberId): boolean {
+    return member === this.#deps.self || this.#deps.peers.reachable(member);
   }
 
   /** Throws unless the client can be assumed to be waiting. Called before each request. */
@@ -232,14 +230,12 @@ export class Flushes {
   /** Checks all partitions before the first delete, so that a known outage leaves no half-empty namespace. */
   #quorumRefusal({ namespace, deletes: { w, fallbacks } }: FlushRequest): Outcome | null {
     const deps = this.#deps;
-    const { self, topology, placement, peers } = deps;
-    const isReachable = (member: MemberId): boolean => member === self || peers.reachable(member);
+    const { placement } = deps;
     const isPlain = placement.traitsOf(namespace).hasPlainWrites;
     const isSloppy = isPlain && fallbacks === "allow" && w !== EACH_QUORUM;
-    for (const partition of topology.preferenceLists.keys()) {
-      const slot = slotsOfPartition(partition, topology.preferenceLists.length).first;
-      if (!hasQuorum(placement.readElectoratesOf(namespace, slot), isReachable)) {
-        const text = shortageText(deps, namespace, slot, (member) => (isReachable(member) ? 0 : Infinity));
+    for (const { slot, reads } of this.#availabilityOf(namespace)) {
+      if (!reads) {
+        const text = shortageText(deps, namespace, slot, (id) => (this.#isReachable(id) ? 0 : Infinity));
         return { code: "QUORUM", text };
       }
       const key = recordKey(slot, namespace, EMPTY_BYTES);

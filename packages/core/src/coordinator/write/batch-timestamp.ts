@@ -2,6 +2,7 @@
  * Issues the one timestamp of a batch of writes (design/writes-and-reads.md#several-keys), after a clock
  * round in each partition that the batch writes to.
  */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { TaskError, runTask } from "../../base/task.ts";
 import { partitionOfSlot } from "../../algorithms/ring/placement.ts";
@@ -93,6 +94,7 @@ export class BatchTimestamp extends CoordinatorOperation implements TimestampWai
   }
 
   #onHeard(): void {
+    assert(this.#open > 0, "each clock round of a batch is counted once");
     if (--this.#open === 0) this.onCeilingRaised();
   }
 

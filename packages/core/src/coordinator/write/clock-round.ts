@@ -8,6 +8,7 @@
  * also reads metadata: a probe names no key, so only a read is refused by replicas that know a later
  * placement.
  */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
@@ -224,6 +225,10 @@ export class ClockRound extends CoordinatorOperation implements ProbeWaiter {
   }
 
   #end(hasMajority: boolean): void {
+    assert(
+      !hasMajority || this.#heard >= this.#needed || this.read !== null || this.write.clock !== 0,
+      "a majority has answered probes or a read, unless the write's batch already has a timestamp",
+    );
     this.hasMajority = hasMajority;
     this.#takeSpares();
     this.write.progress.enter("queued");

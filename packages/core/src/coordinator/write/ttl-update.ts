@@ -5,6 +5,7 @@
  * delete. A concurrent INCR keeps the new expiry, and a concurrent SET replaces it
  * (`algorithms/version/ttl.ts`).
  */
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { QUORUM, replicasNeeded } from "../../algorithms/quorum/needed.ts";
 import type { TimestampWaiter } from "../../replication/replica/timestamp-issuer.ts";
@@ -40,6 +41,7 @@ export class TtlUpdate implements RecordBuilder, TimestampWaiter {
   }
 
   start(): void {
+    assert(this.#request.kind === "expire", "only a change of the expiry is written without a dot");
     this.#write.start();
   }
 
@@ -94,6 +96,7 @@ export class TtlUpdate implements RecordBuilder, TimestampWaiter {
     if (issued === null) this.#write.refuse("CLOCK", "");
     else if (issued === 0) issuer.wait(this);
     else {
+      assert(issued > floor, "a TTL update is ordered after every version that it has read");
       this.#isUpdated = true;
       this.#write.send(updateTtl(record, read.nowMs, expiryMs, { clock: issued, member: self }));
     }

@@ -231,14 +231,15 @@ export class Writes {
     { write, hasMajority, fastest }: ClockRound,
     place: RequestPlacement,
   ): readonly MemberId[] | null {
-    const { self, peers, routing } = this.#deps;
+    const { self, peers, routing, isDiskFull } = this.#deps;
     const { request, seen, mayForward } = write;
     const { replicas, extra } = place;
     if (!mayForward || (hasMajority && replicas.includes(self))) return null;
-    const present = replicas.filter((replica) => replica === self || peers.reachable(replica)).length;
-    // A member that is not a replica may coordinate an overwrite if W replicas are reachable. Other writes go
+    const present = replicas.filter((replica) => replica === self || peers.reachable(replica));
+    const able = present.filter((replica) => request.kind !== "put" || !isDiskFull(replica)).length;
+    // A member that is not a replica may coordinate an overwrite if W replicas can store it. Other writes go
     // to a replica, because they need its own actor for their dot, or need fallbacks.
-    if (hasMajority && seen === null && present >= replicasNeeded(request.w, replicas.length, extra))
+    if (hasMajority && seen === null && able >= replicasNeeded(request.w, replicas.length, extra))
       return null;
     const prompt = hasMajority && replicas.includes(fastest) ? firstOf(replicas, fastest) : replicas;
     // Try members with unsteady links last. A forwarded write cannot be repeated, so it fails if its
@@ -246,7 +247,7 @@ export class Writes {
     const ordered = prompt.toSorted((a, b) => Number(routing.avoids(a)) - Number(routing.avoids(b)));
     // Add fallbacks only if a replica is unreachable. While all replicas serve reads, reads would miss a
     // write that only a fallback took.
-    return present < replicas.length ? ordered.concat(this.#fallbacksOf(request, place)) : ordered;
+    return present.length < replicas.length ? ordered.concat(this.#fallbacksOf(request, place)) : ordered;
   }
 
   /** Forwards the overwrites of a group one by one, because a forwarded write gets only one dot. */

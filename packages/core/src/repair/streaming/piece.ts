@@ -15,7 +15,7 @@ import { ByteReader } from "../../base/byte-reader.ts";
 import { type Bytes, EMPTY_BYTES, bytesEqual, compareBytes, copyBytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";
 import { type Task, wait } from "../../base/task.ts";
-import { type Timers, Delay } from "../../control/timers.ts";
+import { type Timers, sleep } from "../../control/timers.ts";
 import { memberOf } from "../../model/member.ts";
 import type { RegionId } from "../../model/topology.ts";
 import type { BulkWorker } from "../../ports/bulk-worker.ts";
@@ -149,7 +149,7 @@ export class Piece {
     const { budget, calls, storage, timers, bulkWorker, hashTrees } = this.#deps;
     const { exchange, since } = this.#plan;
     const { peer, purpose, counts } = exchange;
-    if (storage.isEngineBehind === true) yield* wait<void>((resume) => new Delay(timers, BEHIND_MS, resume));
+    if (storage.isEngineBehind === true) yield* sleep(timers, BEHIND_MS);
     const settle = yield* wait<(bytes: number) => void>((resume) =>
       budget.requestPage(workClassOf(purpose), resume),
     );

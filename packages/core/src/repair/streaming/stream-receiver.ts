@@ -13,7 +13,7 @@ import { RangeQueue } from "../antientropy/range-queue.ts";
 import type { RangeSyncHost } from "../antientropy/range-sync.ts";
 import type { SharedScope } from "../antientropy/shared-partitions.ts";
 import { Piece, type PieceDeps, PIECE_MS, ingestibleUntil } from "./piece.ts";
-import { Delay } from "../../control/timers.ts";
+import { sleep } from "../../control/timers.ts";
 
 /** Pieces that are loaded at a time, each with one page in flight. Round trips between regions need more. */
 const PIECES_NEAR = 4;
@@ -221,6 +221,6 @@ class Stream {
   }
 
   #sleep(ms: number): Task {
-    return wait((resume) => new Delay(this.#deps.timers, ms, resume));
+    return sleep(this.#deps.timers, ms);
   }
 }

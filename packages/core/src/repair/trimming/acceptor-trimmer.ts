@@ -16,7 +16,7 @@ import type { MemberId } from "../../model/member.ts";
 import type { Row, Storage, StorageHandler } from "../../ports/storage.ts";
 import type { Budget } from "../../control/budget.ts";
 import { Pacer, cleanupPeriodMs, phaseOf } from "../../control/pacer.ts";
-import { type Timers, Delay } from "../../control/timers.ts";
+import { type Timers, sleep } from "../../control/timers.ts";
 import { type AcceptorState, decodeAcceptorRow } from "../../algorithms/paxos/acceptor-row.ts";
 import { SLOTS } from "../../algorithms/ring/slot.ts";
 import { HLC_TICKS, type HybridClock } from "../../algorithms/version/hlc.ts";
@@ -160,8 +160,7 @@ export class AcceptorTrimmer extends Timer {
     const slackMs = limits.requestTimeoutMs / 10;
     const idleSince = this.#lastWriteClock + slackMs * HLC_TICKS;
     const dueMs = this.#lastWriteMs + slackMs + limits.requestTimeoutMs;
-    if (dueMs > timers.nowMs())
-      yield* wait<void>((resume) => new Delay(timers, dueMs - timers.nowMs(), resume));
+    if (dueMs > timers.nowMs()) yield* sleep(timers, dueMs - timers.nowMs());
     this.#pacer.hurry();
     yield* this.#pass(() => idleSince);
     if (this.trimmedBytes > 0 && storable() === "OK") yield* flush(storage);

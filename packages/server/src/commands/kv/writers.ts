@@ -1,16 +1,17 @@
 /** Translates dots into the names of members and regions, and times (design/versions.md#actors). */
 import {
   CAS_MEMBER,
-  SHARED_MEMBER,
   type Dot,
   type MemberId,
   type NamespaceId,
+  POLICIES,
+  SHARED_MEMBER,
   type Topology,
   type Version,
-  msOfHlc,
   issuerOf,
+  latestWriteOf,
+  msOfHlc,
   regionOfStart,
-  POLICIES,
 } from "@kvorum/core";
 
 /**
@@ -31,14 +32,16 @@ export function writerOf(dot: Dot, topology: Topology, namespace: NamespaceId): 
 }
 
 /**
- * Who made the latest write that is part of a version, and when. A stored join has the dot of the background
- * task that stored it, so the write is looked up among those that it includes.
+ * Who wrote a version's value, or else deleted it, and when. Under `merge`, the version's own dot may be that
+ * of a TTL update or of a stored join, so the write is looked up among those that it includes.
  */
 export function writeOf(
-  { dot, merge }: Version,
+  version: Version,
   topology: Topology,
   namespace: NamespaceId,
 ): { readonly writer: string; readonly writtenMs: number } {
+  const write = latestWriteOf(version);
+  const { dot, merge } = write === null ? version : { dot: write, merge: undefined };
   const clock = merge === undefined ? 0 : Math.max(merge.changed, merge.reset.clock, merge.expirySet.clock);
   const active = merge?.seen.filter((actor) => actor.start <= clock && clock <= actor.clock) ?? [];
   if (active.length === 0)
