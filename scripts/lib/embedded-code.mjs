@@ -66,6 +66,7 @@ export const EMBEDDED_CODE = {
     { name: "Emscripten", license: "MIT", copyright: "2010-2014 Emscripten authors" },
     { name: "musl", license: "MIT", copyright: "2005-2020 Rich Felker, et al." },
   ],
+  "hash-wasm@4.13.0": [{ name: "xxHash", license: "BSD-2-Clause", copyright: "2012-2021 Yann Collet" }],
   "@node-rs/crc32@1.10.8": [
     { name: "crc32c", version: "0.6.8", purl: "pkg:cargo/crc32c@0.6.8", license: "Apache-2.0" },
     { name: "crc32fast", license: "Apache-2.0" },

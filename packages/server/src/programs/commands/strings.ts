@@ -7,7 +7,6 @@ import {
   bytesEqual,
   isInt64,
   parseInt64,
-  xxh3Hex,
 } from "@kvorum/core";
 import { argument, latin1 } from "../../protocol/arguments.ts";
 import { isWord } from "../../protocol/command-table.ts";
@@ -30,6 +29,7 @@ import {
 } from "./key-command.ts";
 import { Abort, type KeyState } from "./key-state.ts";
 import { type SetCondition, comparisonOf, keyFlagsOfSet, parseSetOptions } from "./set-options.ts";
+import { xxh3Hex } from "./digest.ts";
 
 const ZERO = Buffer.from("0");
 const ONE = Buffer.from("1");

@@ -3,7 +3,7 @@
  * `(7 i + n) mod 256`, and the lengths cover every code path of the algorithm.
  */
 import { expect, it } from "vitest";
-import { xxh3Hex } from "./xxh3.ts";
+import { xxh3Hex } from "./digest.ts";
 
 it.each([
   [0, "2d06800538d394c2"],
