@@ -362,6 +362,10 @@ export class Moves extends Timer implements SyncGoal {
     return !log.isVerifiedSince(peer, partition, step.sinceMs);
   }
 
+  wasVerified(partition: number): boolean {
+    return this.#steps.get(partition)?.move.stage === "joint";
+  }
+
   #otherReplicas(partition: number): MemberId[] {
     const { self, topology } = this.#deps;
     const { replicas = [] } = topology.preferenceLists[partition] ?? {};

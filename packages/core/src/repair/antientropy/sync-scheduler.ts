@@ -30,6 +30,8 @@ export interface SyncGoal {
   awaited(): PeersByPartition;
   /** Whether to exchange this partition with this awaited peer now. False while that would be useless. */
   isDue(peer: MemberId, partition: number): boolean;
+  /** For the status: whether an earlier pass has verified the partition, so that progress never falls back. */
+  wasVerified?(partition: number): boolean;
   /** For the status: the members that hold the goal up right now, if not simply the awaited ones. */
   blockers?(): readonly MemberId[];
   /** Called when an exchange for any goal has ended, so that the owner need not wait for its next poll. */
@@ -65,7 +67,7 @@ export interface ExchangeTotals extends ExchangeCounts {
 export interface GoalStatus extends CopyEstimate {
   readonly name: SyncGoal["name"];
   readonly partitions: number;
-  /** Partitions that wait for no member anymore. */
+  /** Partitions that have been verified. A move verifies them once more before it ends. */
   readonly verified: number;
   /** Keys copied or repaired since the goal began. Unlike `verified`, this rises during an exchange. */
   readonly keys: number;
@@ -201,12 +203,13 @@ export class SyncScheduler extends Timer {
     return [...this.#goals].map(([goal, repairedBefore]) => {
       const awaited = goal.awaited();
       const members = goal.blockers?.() ?? peersIn(awaited);
+      const left = new Map([...awaited].filter(([at, some]) => some.length > 0 && !goal.wasVerified?.(at)));
       return {
         name: goal.name,
         partitions: awaited.size,
-        verified: [...awaited.values()].filter(({ length }) => length === 0).length,
+        verified: awaited.size - left.size,
         keys: this.#repaired - repairedBefore,
-        ...this.#progress.estimate(awaited),
+        ...this.#progress.estimate(left),
         isYielding: budget.isYielding && !this.#isRestoring([...awaited.keys()]),
         awaited: members.map(nameOf),
         absent: members.filter((peer) => !peers.linked(peer)).map(nameOf),
