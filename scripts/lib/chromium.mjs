@@ -8,9 +8,9 @@ const CHROMIUM = (process.env["PATH"] ?? "")
   .map((folder) => join(folder, "chromium"))
   .find((path) => existsSync(path));
 
-/** @param {number} timeout */
-export function launchChromium(timeout) {
-  if (CHROMIUM === undefined)
+/** `executablePath` may be a script that starts Chromium. @param {number} timeout */
+export function launchChromium(timeout, executablePath = CHROMIUM) {
+  if (executablePath === undefined)
     throw new Error("chromium is not on the PATH; on Debian: apt-get install chromium");
-  return chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu", "--disable-quic"], timeout });
+  return chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"], timeout });
 }

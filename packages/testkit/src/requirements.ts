@@ -38,7 +38,7 @@ const REQUIREMENTS = {
     advice: "run .ci/install-nightly, which provides node-arm64: Debian's Node.js for Arm under qemu-user",
   },
   cc: programs(debian("gcc libc6-dev"), "cc"),
-  chromium: programs(debian("chromium fonts-dejavu-core"), "chromium"),
+  chromium: programs(debian("chromium fonts-dejavu-core libnss3-tools"), "chromium", "certutil"),
   containers: {
     // With Podman's older network backend, containers may not resolve each other's names, and a test would
     // hang.

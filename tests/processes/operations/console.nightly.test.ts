@@ -13,14 +13,20 @@ import {
   type Running,
   CliSandbox,
 } from "@kvorum/testkit";
-import axe from "axe-core";
 import { Redis } from "ioredis";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { launchChromium } from "../../../scripts/lib/chromium.mjs";
 import { thousandMembers } from "./console.fixture.ts";
-
-const HEALTHY = "All keys are readable and writable; one more member can fail safely.";
+import {
+  HEALTHY,
+  card,
+  expectAccessible,
+  headline,
+  logIn,
+  openConsole,
+  press,
+} from "./console-page.fixture.ts";
 
 describe("the console", needs("chromium"), () => {
   let sandbox: CliSandbox;
@@ -42,50 +48,9 @@ describe("the console", needs("chromium"), () => {
     sandbox.dispose();
   });
 
-  /**
-   * Opens a member's console, or the `kvorum dev` console if `member` is 0. The test fails if the page throws
-   * or contacts another host.
-   */
-  async function open(member: number, scheme = "http"): Promise<Page> {
-    const page = await browser.newPage({ ignoreHTTPSErrors: true });
-    const origin = `${scheme}://127.0.0.1:${base + 100 + member}/`;
-    const errors: string[] = [];
-    page.setDefaultTimeout(HANG_MS);
-    page.on("pageerror", ({ message }) => errors.push(message));
-    page.on(
-      "console",
-      (message) => void (/Content Security|Trusted/.test(message.text()) && errors.push(message.text())),
-    );
-    page.on("request", (request) => void (request.url().startsWith(origin) || errors.push(request.url())));
-    onTestFinished(async () => {
-      await page.close();
-      expect(errors).toEqual([]);
-    });
-    await page.goto(origin);
-    return page;
-  }
-
-  const headline = (page: Page, name: string): Promise<void> =>
-    page.getByRole("heading", { level: 1, name }).waitFor();
-  const card = (page: Page, name: string): Locator => page.getByRole("region", { name, exact: true });
-  const press = (page: Page, name: string): Promise<void> =>
-    page.getByRole("button", { name, exact: true }).click();
-
-  /** Checks the page with axe in both color schemes, and that it fits a narrow screen. */
-  async function expectAccessible(page: Page): Promise<void> {
-    await page.evaluate(axe.source);
-    for (const [colorScheme, width] of [
-      ["light", 1_280],
-      ["dark", 360],
-    ] as const) {
-      await page.emulateMedia({ colorScheme });
-      await page.setViewportSize({ width, height: 800 });
-      const violations =
-        "axe.run().then(({ violations }) => violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`))";
-      expect(await page.evaluate(violations)).toEqual([]);
-      expect(await page.evaluate("document.documentElement.scrollWidth")).toBeLessThanOrEqual(width);
-    }
-  }
+  /** Opens a member's console, or the `kvorum dev` console if `member` is 0. */
+  const open = (member: number, scheme = "http"): Promise<Page> =>
+    openConsole(browser, `${scheme}://127.0.0.1:${base + 100 + member}/`);
 
   test("reports a paused member, and clears the report when the member resumes", async () => {
     const page = await open(0);
@@ -404,15 +369,10 @@ describe("the console", needs("chromium"), () => {
     onTestFinished(() => admin.disconnect());
     await eventually(() => admin.call("ACL", "SETUSER", "app", "on", ">pässword", "+get", "~*"));
     const page = await open(1, "https");
-    const logIn = async (user: string, secret: string): Promise<void> => {
-      await page.getByLabel("Username").fill(user);
-      await page.getByLabel("Password").fill(secret);
-      await page.keyboard.press("Enter");
-    };
-    await logIn("default", "wrong");
+    await logIn(page, "default", "wrong");
     await page.getByRole("alert").getByText("Incorrect username or password").waitFor();
     await expectAccessible(page);
-    await logIn("app", "pässword");
+    await logIn(page, "app", "pässword");
     await page.getByText("requires the monitoring role").waitFor();
     await page.getByRole("link", { name: "Keys" }).click();
     await page
@@ -421,7 +381,7 @@ describe("the console", needs("chromium"), () => {
       .waitFor();
     await page.getByRole("link", { name: "Overview" }).click();
     await press(page, "Log out");
-    await logIn("default", password);
+    await logIn(page, "default", password);
     await headline(page, HEALTHY);
     await page.reload();
     await headline(page, HEALTHY);
