@@ -89,10 +89,16 @@ export function project(
   };
 }
 
-/** These files take over half of the unit tests' time, so the quick set leaves them to the gate. */
+/**
+ * The quick set leaves these files to the gate. They take most of the unit tests' time, and the safety rules
+ * that they cover also have faster tests.
+ */
 const SLOW_UNIT_TESTS = [
-  ...files(".prop.test.ts"),
-  "packages/core/src/scenarios/!(transcripts).test.ts",
+  "packages/core/src/scenarios/{arrivals,decisions,exchanges,member,namespace-costs,scan-bounds}.test.ts",
+  "packages/core/src/scenarios/{region-backlog,region-changes,regions,namespace-region-changes}.test.ts",
+  "packages/core/src/scenarios/*.prop.test.ts",
+  "packages/*/src/**/{links,memory-engine-table,frame,merge}.prop.test.ts",
+  "packages/*/src/**/{abuse,allocator,handshake,password-authenticator,process-stage}.test.ts",
   "packages/server/src/scenarios/**",
   "packages/sim/src/runs/coverage.test.ts",
   "packages/sim/src/schedules/**",

@@ -1,6 +1,7 @@
 /**
  * Tests scripted schedules, which are meant for bugs that random seeds rarely reach. Each must pass with the
- * real core. The nightly set also plants the bug, to show that the schedule would notice it.
+ * real core, and fail in the expected way with its bug. The second run is how a schedule asserts that it still
+ * reaches its state: after a change of timing, it could otherwise pass without testing anything.
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";
@@ -26,18 +27,15 @@ export interface PlantedSchedule {
 }
 
 export function testPlanted(schedules: readonly PlantedSchedule[]): void {
-  const distinct = schedules.filter(
-    ({ run, isNightly = false }, at) =>
-      (IS_NIGHTLY || !isNightly) && schedules.findIndex((other) => other.run === run) === at,
-  );
+  const due = schedules.filter(({ isNightly = false }) => IS_NIGHTLY || !isNightly);
+  const distinct = due.filter(({ run }, at) => due.findIndex((other) => other.run === run) === at);
   test.each(distinct)("guards against: $bug", ({ run }) => {
     expect(run(core)).toEqual([]);
   });
   test("the planted bugs apply to the current source of core", () => {
     for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
   });
-  if (IS_NIGHTLY)
-    test.each(schedules)("planted: $bug", async ({ patches, run, problem }) => {
-      expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
-    });
+  test.each(due)("planted: $bug", async ({ patches, run, problem }) => {
+    expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
+  });
 }
