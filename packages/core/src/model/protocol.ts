@@ -6,7 +6,7 @@ import type { Topology } from "./topology.ts";
 
 /** The oldest and the newest protocol version that this release supports. */
 export const PROTOCOL_MIN = 19;
-export const PROTOCOL_MAX = 24;
+export const PROTOCOL_MAX = 25;
 
 /**
  * The protocol version that a release needs in order to read what this one stores. Data directories and
