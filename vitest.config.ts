@@ -99,6 +99,7 @@ const SLOW_UNIT_TESTS = [
   "packages/core/src/scenarios/*.prop.test.ts",
   "packages/*/src/**/{links,memory-engine-table,frame,merge}.prop.test.ts",
   "packages/*/src/**/{abuse,allocator,handshake,password-authenticator,process-stage}.test.ts",
+  "packages/*/src/**/wrong-dates.test.ts",
   "packages/server/src/scenarios/**",
   "packages/sim/src/runs/coverage.test.ts",
   "packages/sim/src/schedules/**",

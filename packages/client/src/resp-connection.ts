@@ -47,7 +47,7 @@ export class RespConnection {
     const socket = tls ? connectTls({ ...options, servername, ...tls }) : connect(options);
     const reader = new ReplyReader((...reply) => this.#onReply(...reply));
     this.#socket = socket.setNoDelay().setKeepAlive(true, KEEP_ALIVE_MS);
-    socket.on("error", (error) => this.close(error)).on("close", () => this.close());
+    socket.on("error", (error: Error) => this.close(error)).on("close", () => this.close());
     socket.on("data", (chunk: Buffer) => {
       try {
         reader.push(chunk);

@@ -60,9 +60,14 @@ export async function request<T>(path: string, timeoutMs: number, body?: object)
 
 const READ_TIMEOUT_MS = 30_000;
 
+interface Read<T> {
+  readonly result: T | ApiError;
+  readonly atMs: number;
+}
+
 /** Reads `path` once, and again whenever `reads` changes. Null until the first result. */
-export function useRead<T>(path: string, reads = 0): { result: T | ApiError; atMs: number } | null {
-  const [read, setRead] = useState<{ result: T | ApiError; atMs: number } | null>(null);
+export function useRead<T>(path: string, reads = 0): Read<T> | null {
+  const [read, setRead] = useState<Read<T> | null>(null);
   useEffect(() => {
     let isWanted = true;
     void request<T>(path, READ_TIMEOUT_MS).then(

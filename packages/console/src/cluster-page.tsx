@@ -133,7 +133,7 @@ function Moves({
   copied: Overview["copied"];
 }): JSX.Element {
   const { replicas, minDurationMs, isPaused, awaited } = moves;
-  // The count of replicas falls only when a whole batch has moved, so the bytes are used where they are known.
+  // The count of replicas falls only when a whole batch has moved, so bytes are used where they are known.
   // Both are estimates, and the bar keeps the best that it has shown.
   const seen = useRef({ replicas: 1, share: 0 });
   if (replicas > seen.current.replicas) seen.current = { replicas, share: 0 };

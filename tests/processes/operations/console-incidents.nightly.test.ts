@@ -36,7 +36,7 @@ describe("the console in an incident", needs("chromium"), () => {
       sandbox,
       open: (member: number) => openConsole(browser, origin(member)),
       run: async (line: string) => (await sandbox.run(...line.split(" "))).out,
-      connect(member: number, more: Pick<RedisOptions, "password" | "tls"> = {}) {
+      connect: (member: number, more: Pick<RedisOptions, "password" | "tls"> = {}) => {
         const client = new Redis({ port: ports.base + member, host: "127.0.0.1", ...more });
         onTestFinished(() => client.disconnect());
         return client.on("error", () => undefined);
@@ -146,6 +146,7 @@ describe("the console in an incident", needs("chromium"), () => {
     await page.getByText("no member is responding").waitFor();
     await press(page, "Start");
     await headline(page, "All keys are readable and writable");
+    expect(await page.getByRole("row", { name: /member-1.* serving / }).count()).toBe(1);
   });
 
   test("the progress of a join follows the copy, and never falls back", async () => {

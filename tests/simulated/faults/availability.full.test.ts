@@ -107,11 +107,11 @@ function wrongPredictions(code: CoreCode, seed: number, reached = new Set<string
     ] as const;
     for (const [kind, command] of requests) {
       const before = trial.predictionAt(code, client, partition)?.[kind];
-      const reply = String(cluster.ask(client, command) as string);
+      const reply = JSON.stringify(cluster.ask(client, command));
       // A move may have advanced meanwhile.
       if (before !== trial.predictionAt(code, client, partition)?.[kind]) continue;
       trial.reached.add(`${policy} ${kind} ${before}`);
-      if (before === reply.startsWith("-"))
+      if (before === reply.startsWith('"-'))
         wrong.push(
           `seed ${seed}, ${policy}, member ${client}: ${kind} is ${before}, but ${command} gives ${reply}`,
         );

@@ -85,7 +85,6 @@ export function overviewOf(
     adviceOf(member, seen, isMinority),
     moves,
   );
-  const names = regionNames(topology);
   return {
     cluster: topology.cluster,
     epoch: topology.epoch,
@@ -108,15 +107,20 @@ export function overviewOf(
     replication: replicationOf(seen),
     events: mergeEvents(seen.map((one) => ({ member: one.member.name, events: one.report?.events ?? [] }))),
     ...placement,
-    rings: fromAll(topology).map(({ preferenceLists }, at) => ({
-      region: names[at] ?? "",
-      partitions: preferenceLists.length,
-      arcs: arcsOf(preferenceLists, serving),
-    })),
+    rings: ringsOf(topology, serving),
     availability: availabilityOf(topology, placement, seen, full),
     hasBackup: placement.regions.some(({ hasBackup }) => hasBackup),
     hotKeys: { reads: hotKeysOf(member, reports, "reads"), writes: hotKeysOf(member, reports, "writes") },
   };
+}
+
+function ringsOf(topology: Topology, serving: ReadonlySet<MemberId>): Overview["rings"] {
+  const names = regionNames(topology);
+  return fromAll(topology).map(({ preferenceLists }, at) => ({
+    region: names[at] ?? "",
+    partitions: preferenceLists.length,
+    arcs: arcsOf(preferenceLists, serving),
+  }));
 }
 
 function observedBy(member: MemberApi, reports: ReadonlyMap<MemberId, MemberReport>): Reported[] {

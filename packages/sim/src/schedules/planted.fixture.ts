@@ -1,7 +1,7 @@
 /**
  * Tests scripted schedules, which are meant for bugs that random seeds rarely reach. Each must pass with the
- * real core, and fail in the expected way with its bug. The second run is how a schedule asserts that it still
- * reaches its state: after a change of timing, it could otherwise pass without testing anything.
+ * real core, and fail in the expected way with its bug. The second run is how a schedule asserts that it
+ * still reaches its state: after a change of timing, it could otherwise pass without testing anything.
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";

@@ -170,8 +170,8 @@ export class Flushes {
    * Whether the delete of a global key would fail, so that a flush must first make sure that there is none.
    */
   #lacksDeciders(namespace: NamespaceId): boolean {
-    const isRefused = ({ conditionalWrites }: Availability): boolean => !conditionalWrites;
-    return this.#deps.placement.hasGlobalKeys(namespace) && this.#availabilityOf(namespace).some(isRefused);
+    if (!this.#deps.placement.hasGlobalKeys(namespace)) return false;
+    return this.#availabilityOf(namespace).some(({ conditionalWrites }) => !conditionalWrites);
   }
 
   /** Full disks do not count, because they keep a reserve for deletes. */

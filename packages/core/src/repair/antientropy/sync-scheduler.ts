@@ -30,7 +30,7 @@ export interface SyncGoal {
   awaited(): PeersByPartition;
   /** Whether to exchange this partition with this awaited peer now. False while that would be useless. */
   isDue(peer: MemberId, partition: number): boolean;
-  /** For the status: whether an earlier pass has verified the partition, so that progress never falls back. */
+  /** For the status: whether an earlier pass has verified it, so that progress never falls back. */
   wasVerified?(partition: number): boolean;
   /** For the status: the members that hold the goal up right now, if not simply the awaited ones. */
   blockers?(): readonly MemberId[];
