@@ -1,9 +1,9 @@
-// `npm run release -- VERSION`: sets the version, gives the changelog its heading, freezes the formats, and
-// builds the packages with their bill of materials. It commits, tags and publishes nothing. CONTRIBUTING.md
-// has the steps before and after it.
+// `npm run release -- VERSION`: runs every check on the current commit, writes the table of results, sets the
+// version, freezes the formats, and builds the packages. It commits, tags and publishes nothing.
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { runChecks } from "./lib/release-checks.mjs";
 
 /** The source of the version. */
 const SOURCE = "packages/server/src/process/release.ts";
@@ -15,6 +15,7 @@ const COPIES = [
   "docs/guides/containers.md",
 ];
 const CHANGELOG = "CHANGELOG.md";
+const RESULTS = "docs/concepts/reliability.md";
 const UNRELEASED = "\n## Unreleased\n";
 const VERSION = /^(0|[1-9]\d*)(\.(0|[1-9]\d*)){2}(-rc\.[1-9]\d*)?$/;
 
@@ -58,8 +59,35 @@ function run(step, words, env = {}) {
   if (status !== 0) throw new Error(`${step} failed`);
 }
 
-/** @param {string} version */
-function prepare(version) {
+/** @param {string} text */
+function writeResults(text) {
+  const [before, , after] = readFileSync(RESULTS, "utf8").split(/<!-- \/?release:results -->/);
+  if (after === undefined) throw new Error(`${RESULTS} lacks the markers of its table`);
+  const table = `<!-- release:results -->\n\n${text}\n\n<!-- /release:results -->`;
+  writeFileSync(RESULTS, `${before}${table}${after}`);
+}
+
+/** Exits unless the current commit passes all checks. Returns their results in Markdown. */
+async function check() {
+  const commit = git("rev-parse", "HEAD");
+  const isUnchanged = () => git("rev-parse", "HEAD") === commit && git("status", "--porcelain") === "";
+  try {
+    const table = await runChecks(commit, git("rev-parse", "--git-path", `release/${commit}`), isUnchanged);
+    return `All checks passed on commit ${commit.slice(0, 8)}.\n\n<!-- prettier-ignore -->\n${table}`;
+  } catch (error) {
+    console.error(`release: ${messageOf(error)}; nothing was released. To continue, repeat the command.`);
+    return process.exit(1);
+  }
+}
+
+/** @param {unknown} error */
+function messageOf(error) {
+  return error instanceof Error ? error.message : String(error);
+}
+
+/** @param {string} version @param {string} results */
+function prepare(version, results) {
+  writeResults(results);
   const [, current] = /RELEASE = "(.+)"/.exec(readFileSync(SOURCE, "utf8")) ?? [];
   if (current === undefined) throw new Error(`${SOURCE} does not contain a version`);
   for (const file of [SOURCE, ...COPIES]) replaceIn(file, current, version);
@@ -76,19 +104,18 @@ if (obstacle !== null) {
   console.error(`release: nothing was changed: ${obstacle}`);
   process.exit(2);
 }
+const results = await check();
 // Ctrl-C then ends only the running step, so that the changes are undone below.
 process.on("SIGINT", () => {});
 try {
-  prepare(wanted);
+  prepare(wanted, results);
   console.log(`${wanted} is prepared. Review it, and then commit and tag it:
   git add -A && git commit -m "release: ${wanted}"
   git tag -a v${wanted} -m "kvorum ${wanted}"`);
 } catch (error) {
-  git("restore", SOURCE, ...COPIES, CHANGELOG);
+  git("restore", SOURCE, ...COPIES, CHANGELOG, RESULTS);
   for (const path of [fixturesOf(wanted), `kvorum-${wanted}.tgz`])
     rmSync(path, { recursive: true, force: true });
-  console.error(
-    `release: ${error instanceof Error ? error.message : String(error)}; all changes were undone`,
-  );
+  console.error(`release: ${messageOf(error)}; all changes were undone`);
   process.exitCode = 1;
 }

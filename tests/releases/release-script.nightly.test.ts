@@ -1,4 +1,4 @@
-/** Follows the release procedure of CONTRIBUTING.md in a clone of the last commit. */
+/** Follows the release procedure of docs/contributing/changes.md in a clone of the last commit. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -26,6 +26,17 @@ test("a release is prepared completely or not at all, and only once", async () =
   await expect(release()).rejects.toThrow('no section "## Unreleased"');
 
   writeFileSync(join(cwd, "CHANGELOG.md"), "# Changelog\n\n## Unreleased\n");
+  // The real checks take hours. Their substitute records each run, and fails while a file exists.
+  const substitute = 'f() { echo "$*" >> checks.log; echo "ran $*"; ! ls "fail$1.log" 2> /dev/null; }; f';
+  for (const script of ["test", "sim", "soak", "linearizability", "redis-suite"])
+    await output("npm", ["pkg", "set", `scripts.${script}=${substitute}`], { cwd });
+  await commit();
+  const runsOf = async (words: string) => Number(await shell(`grep -c -e "${words}" checks.log || true`));
+  writeFileSync(join(cwd, "failendurance.log"), "");
+  await expect(release()).rejects.toThrow('"npm run soak -- endurance" failed; nothing was released');
+  await expect(release()).rejects.toThrow("nothing was released");
+  expect([await runsOf("--gate"), await runsOf("endurance")]).toEqual([1, 2]);
+  await shell("rm failendurance.log && touch another-commit");
   await commit();
   const unlisted = join(cwd, "node_modules/leven/unlisted.node");
   writeFileSync(unlisted, "");
@@ -34,13 +45,17 @@ test("a release is prepared completely or not at all, and only once", async () =
   rmSync(unlisted);
 
   const printed = await release();
+  expect([await runsOf("--gate"), await runsOf("endurance")]).toEqual([2, 3]);
+  const results = readFileSync(join(cwd, "docs/concepts/reliability.md"), "utf8");
+  expect(results).toContain(`passed on commit ${(await shell("git rev-parse HEAD")).slice(0, 8)}`);
+  expect(results).toContain("| Gate | `npm test -- --gate` | ran --gate |");
   expect(existsSync(join(cwd, `client/kvorum-client-${VERSION}.tgz`))).toBe(true);
   expect(JSON.parse(await shell(`tar -xzOf kvorum-${VERSION}.tgz package/sbom.cdx.json`))).toMatchObject({
     metadata: { component: { version: VERSION } },
   });
   expect(readFileSync(join(cwd, "CHANGELOG.md"), "utf8")).toContain(`\n## ${VERSION} (`);
   expect(await shell(`git grep -lF ${RELEASE} deploy docs/guides/containers.md || true`)).toBe("");
-  await shell("npx oxfmt --check && npm test -- --only releases/protocol");
+  await shell("npx oxfmt --check && node scripts/test.mjs --only releases/protocol");
   await expect(release()).rejects.toThrow("already frozen");
   const commands = printed.match(/^ {2}git .+/gm) ?? [];
   await shell(["git config user.name a", "git config user.email a@example.com", ...commands].join(" && "));
