@@ -1,8 +1,8 @@
 // Runs the static checks (build, formatter, linter, knip) and a set of tests. Each counts as one result, and
-// the last line is the total. CONTRIBUTING.md describes the sets.
+// the last line is the total. docs/contributing/tests.md describes the sets.
 //     npm test                        the fast checks and the quick set
-//     npm run test:gate               all checks and the gate, which includes the quick set
-//     npm run test:nightly            the nightly set; add `-- --part NAME` for one of its parts
+//     npm test -- --gate              all checks and the gate, which includes the quick set
+//     npm test -- --nightly           the nightly set; add `--part NAME` for one of its parts
 //     npm test -- --only core         tests of all sets whose path contains "core"
 //     npm test -- --only core -t put  further arguments are passed to vitest unchanged
 import { fileURLToPath } from "node:url";
