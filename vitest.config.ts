@@ -26,7 +26,7 @@ const V8_FLAGS = [
   process.version.startsWith("v20.") ? "--interrupt-budget=600000" : "--invocation-count-for-turbofan=30000",
 ];
 
-/** By the ending of a file, which set it belongs to. CONTRIBUTING.md says what each proves. */
+/** By the ending of a file, which set it belongs to. docs/contributing/tests.md says what each proves. */
 const endings = {
   quick: [".smoke.test.ts"],
   gate: [".full.test.ts", ".process.test.ts"],

@@ -30,7 +30,7 @@ const UNUSED = [
   /^(\.github|benchmarks?|docs|examples?|fixtures|integration|tests?)$/,
 ];
 /** Documents for developers of kvorum, which the package leaves out. */
-const INTERNAL_PAGES = new Set(["adr", "design", "contributing"]);
+const INTERNAL_PAGES = new Set(["design", "contributing"]);
 /** The supported platforms. The storage engine's prebuilt libraries for all other platforms are left out. */
 const PLATFORMS = new Set(["linux-x64", "linux-arm64", "darwin-x64", "darwin-arm64"]);
 

@@ -1,4 +1,4 @@
-# Runs the project's own scripts; CONTRIBUTING.md describes them. This workflow has not yet run on GitHub.
+# Runs the project's own scripts; docs/contributing/tests.md describes them. This workflow has not yet run on GitHub.
 name: tests
 
 on:

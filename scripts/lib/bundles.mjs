@@ -13,7 +13,7 @@ const EXTERNAL = ["rocksdb-native", "@node-rs/crc32", "lua-redis-wasm", "@aws-sd
 /**
  * Bundles the command (`cli.js`) and a member's scripts (`main.js`, `bulk-thread.js`) into
  * packages/cli/dist/bundle. Node needs four times as long to load their modules one by one
- * (adr/0018-bundle.md). Nothing is minified, so stack traces keep their names.
+ * (design/decisions.md#bundle). Nothing is minified, so stack traces keep their names.
  * @param {string} root
  */
 export async function bundleCommand(root) {

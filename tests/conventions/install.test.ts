@@ -1,6 +1,6 @@
 /**
- * If this test reports `lua-redis-wasm`, npm has regenerated its lock file entry. See adr/0016-pinned-lua.md
- * for the fix.
+ * If this test reports `lua-redis-wasm`, npm has regenerated its lock file entry. See
+ * design/decisions.md#pinned-lua for the fix.
  */
 import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";

@@ -30,6 +30,6 @@ test.each(CLIENT_LIBRARIES)(
     )?.[1];
     expect(read(GUIDE)).toContain(`\n### ${library} ${version}\n`);
     expect(driverSource(library)).toMatch(/db-1[^]*"db[":]/);
-    expect(read("docs/concepts/availability.md")).toMatch(new RegExp(`^\\| ${library} `, "m"));
+    expect(read("docs/concepts/performance.md")).toMatch(new RegExp(`^\\| ${library} `, "m"));
   },
 );

@@ -1,6 +1,6 @@
 // Checks that a reader can find things in the manual, and that no link or message leads to a missing page.
 import { existsSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { isTestCode, listFiles, read, root } from "../conventions/sources.ts";
 
@@ -60,15 +60,12 @@ test("every page and heading that the sources mention exists", () => {
   expect(mentions.filter(isBroken)).toEqual([]);
 });
 
-test("every section of the design book and every decision record that is cited exists", () => {
+test("every section of the design book that is cited exists", () => {
   const texts = [...pages, ...["packages", "tests", "scripts", "deploy"].flatMap(listFiles)].map(read);
   const matches = (pattern: RegExp): string[] => texts.flatMap((text) => text.match(pattern) ?? []);
-  const cited = matches(/\b(design|adr)\/[\w-]+\.md(#[\w-]+)?/g);
+  const cited = matches(/\bdesign\/[\w-]+\.md(#[\w-]+)?/g);
   expect(cited).toContain("design/tombstone-gc.md#protocol");
   expect(cited.filter((link) => isBroken(`docs/${link}`))).toEqual([]);
-
-  const records = listFiles("docs/adr").map((path) => `ADR ${parseInt(basename(path), 10)}`);
-  expect(matches(/\bADRs? \d+/g).filter((name) => !records.includes(name))).toEqual([]);
 });
 
 test("the indexes list every page", () => {
@@ -93,7 +90,7 @@ test("the README quotes the last benchmark", () => {
   const readme = read("README.md");
   const [, perCore] =
     /^\| kvorum, plain writes .* (\S+) \|$/m.exec(read("docs/concepts/performance.md")) ?? [];
-  expect(readme).toContain(`a core serves [${perCore} requests per second]`);
+  expect(readme).toContain(`[${perCore} requests per second]`);
 });
 
 test("a command next to the directory of kvorum setup says how to reach the cluster", () => {

@@ -11,7 +11,7 @@ const withoutPid = (text: string): string => text.replace(/pid \d+/, "pid");
 test("the README's examples print the replies that it shows", needs("redis-tools"), async () => {
   const [session = ""] = blocksOf(readme, "Try it", "console");
   const [program = ""] = blocksOf(readme, "Use it", "js");
-  expect(readme.match(/^```\w*\n[^]*?^```$/gm)).toHaveLength(2);
+  expect(readme.match(/^```\w*\n[^]*?^```$/gm)).toHaveLength(3);
   expect(readme).toContain("`kvorum dev --demo`");
   const site = await startCluster("--demo");
 

@@ -1,6 +1,6 @@
 /**
- * Runs `kvorum tour`, and compares its output with docs/start/tour.md. To copy a new output to that page, run
- * this file with `KVORUM_RECORD_TOUR=1`.
+ * Runs `kvorum tour`, and compares its output with tour-output.txt. To record a new output there, run this
+ * file with `KVORUM_RECORD_TOUR=1`.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -21,9 +21,7 @@ import { Redis } from "ioredis";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { textLike } from "../../../packages/cli/src/fixtures/matching.fixture.ts";
 
-const PAGE = new URL("../../../docs/start/tour.md", import.meta.url);
-/** A step on the page: its title, any text, and its output. */
-const SECTION = /^(## (\d\. .+)\n[^]*?```text\n)([^]*?)(\n```)$/gm;
+const RECORDED = new URL("tour-output.txt", import.meta.url);
 
 /** The parts of the output that differ between runs. */
 const VARYING = [
@@ -54,10 +52,10 @@ function withoutVarying(text: string): string[] {
     .map((paragraph) => paragraph.replaceAll(/\s+/g, " ").trim());
 }
 
-/** The output of each step, by its title. */
-function stepsOf(output: string): Map<string, string> {
+/** The title and the paragraphs of each step. */
+function stepsOf(output: string): string[][] {
   const steps = output.matchAll(/^(\d\. .+)\n-+\n\n([^]*?)\n\n\n/gm);
-  return new Map([...steps].map(([, title = "", text = ""]) => [title, text]));
+  return [...steps].map(([, title = "", text = ""]) => [title, ...withoutVarying(text)]);
 }
 
 const launcher = await launcherOfSet();
@@ -105,7 +103,7 @@ class Tour extends Running {
 }
 
 test(
-  "the tour prints what its page shows, while a second one is paused and then finds a claim false",
+  "the tour prints its recorded text, while a second one is paused and then finds a claim false",
   { timeout: 2 * HANG_MS },
   async () => {
     // Another program has a port in the first block, unless a tour outside this test has it already.
@@ -134,17 +132,10 @@ test(
     expect(paused.out).not.toMatch(/✓ W all|All claims held/);
 
     expect(await whole.result()).toEqual({ code: 0, err: "", files: [] });
-    const steps = stepsOf(whole.out);
-    if (process.env["KVORUM_RECORD_TOUR"] === "1") {
-      const record = (_: string, start: string, title: string): string =>
-        `${start}${steps.get(title)}\n\`\`\``;
-      writeFileSync(PAGE, readFileSync(PAGE, "utf8").replaceAll(SECTION, record));
-    }
-    const shown = [...readFileSync(PAGE, "utf8").matchAll(SECTION)];
-    expect(shown).toHaveLength(9);
-    expect([...steps].map(([title, text]) => [title, withoutVarying(text)])).toEqual(
-      shown.map(([, , title, text = ""]) => [title, withoutVarying(text)]),
-    );
+    if (process.env["KVORUM_RECORD_TOUR"] === "1") writeFileSync(RECORDED, whole.out);
+    const recorded = stepsOf(readFileSync(RECORDED, "utf8"));
+    expect(recorded).toHaveLength(9);
+    expect(stepsOf(whole.out)).toEqual(recorded);
   },
 );
 

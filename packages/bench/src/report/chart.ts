@@ -127,7 +127,7 @@ function chartOf(title: string, cells: readonly (readonly string[])[]): string {
   const height = PANEL.height * Math.ceil(cells.length / PANEL.columns) + 8;
   const parts = [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img">`,
-    `<title>${title}. docs/contributing/benchmarks.md has the figures as tables.</title>`,
+    `<title>${title}. docs/concepts/performance.md has the figures as tables.</title>`,
     `<style>${STYLE}</style>`,
     `<rect class="paper" x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="6"/>`,
     ...cells.flatMap((cell, at) => [

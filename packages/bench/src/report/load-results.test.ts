@@ -58,7 +58,7 @@ it("replaces only the stores that were measured again, unless the method has cha
 
 it("has published the settings that Cassandra gets, and the recorded results", () => {
   const recorded = JSON.parse(readDocument("docs/benchmark.json")) as LoadResults;
-  const page = readDocument("docs/contributing/benchmarks.md");
+  const page = readDocument("docs/concepts/performance.md");
   expect(page).toContain(settingsText(recorded.method.memoryBytes));
   expect(page).toContain(loadText(recorded));
   expect(readDocument("docs/benchmark.svg")).toBe(loadChart(recorded));

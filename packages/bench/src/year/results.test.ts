@@ -57,6 +57,6 @@ it("replaces the rows that were measured again, and keeps the others", () => {
 
 it("the manual shows the recorded results at the current rates", () => {
   const rows = JSON.parse(readDocument(RESULTS_FILE)) as YearRow[];
-  const manual = readDocument("docs/concepts/availability.md");
+  const manual = readDocument("docs/concepts/performance.md");
   expect(manual).toBe(withTable(manual, "year", yearTable(rows)));
 });

@@ -1,4 +1,7 @@
-/** The paths of the scripts beside this module in the bundle, which has no folders (adr/0018-bundle.md). */
+/**
+ * The paths of the scripts beside this module in the bundle, which has no folders
+ * (design/decisions.md#bundle).
+ */
 import { fileURLToPath } from "node:url";
 
 /** Path of the script that runs a member as a separate process: `node SCRIPT --config FILE`. */

@@ -1,7 +1,7 @@
 /**
- * The stress scenario for competing Paxos proposers (adr/0017-planted-bugs.md), in every use of Paxos and
- * with odd and even numbers of acceptors. In each round, two members that cannot reach each other propose to
- * overlapping sets of acceptors. Links stall at random messages and then break, so the next round finds
+ * The stress scenario for competing Paxos proposers (design/decisions.md#planted-bugs), in every use of Paxos
+ * and with odd and even numbers of acceptors. In each round, two members that cannot reach each other propose
+ * to overlapping sets of acceptors. Links stall at random messages and then break, so the next round finds
  * promises without values, and values that are accepted or even chosen but unknown.
  */
 import { DEFAULT_LIMITS, type MemberId, Prng, SYSTEM_NAMESPACE } from "@kvorum/core";

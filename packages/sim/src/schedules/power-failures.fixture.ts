@@ -1,6 +1,6 @@
 /**
  * Makes a cluster send every type of message, and fails the sender's power right afterward
- * (adr/0017-planted-bugs.md), in two ways:
+ * (design/decisions.md#planted-bugs), in two ways:
  * - After each message, a copy of the sender's disk loses its unsynced data and is recovered. It must have
  *   what the message promised.
  * - Optionally, the sender really loses power after the first message of each type. No acknowledged write may

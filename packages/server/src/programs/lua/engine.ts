@@ -1,8 +1,9 @@
 /**
  * Lua 5.1 with Redis's libraries, from the WebAssembly build in the package `lua-redis-wasm`
- * (adr/0016-pinned-lua.md). The binary is used through its documented ABI instead of the package's loader,
- * which is asynchronous and gives the module a file system. Here it can import nothing but the functions
- * below. Its memory is reset after every script, so no script leaves anything behind for the next one.
+ * (design/decisions.md#pinned-lua). The binary is used through its documented ABI instead of the package's
+ * loader, which is asynchronous and gives the module a file system. Here it can import nothing but the
+ * functions below. Its memory is reset after every script, so no script leaves anything behind for the next
+ * one.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
