@@ -153,6 +153,8 @@ function deleteInProposersRegion(c: Regions): void {
     const key = `lock${round}`;
     c.expect(EU, `SET ${key} old PX 500`, "OK");
     c.settle();
+    // After this round of another region, the next request goes to a proposer in eu.
+    c.expect(EU, `SET ${key} never IFEQ other`, null);
     c.after(150_000 + 20_000 * round, () => c.cutOff([1, 2, 3]));
     c.expect(US, `SET ${key} us NX`, "OK");
     c.sim.pass(3_500);
