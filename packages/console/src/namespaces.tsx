@@ -15,7 +15,7 @@ const CELLS: Readonly<Record<Availability, readonly [Severity | null, label: str
     plain: [
       "warning",
       "limited",
-      "Reads work, and so do SET and DEL of plain keys. INCR, HSET, SET NX, and all writes of global keys fail.",
+      "Reads work, and so do SET and DEL of plain keys. INCR, HSET, SET NX, WATCH, serial reads, and all writes of global keys fail.",
     ],
     full: ["error", "disks full", "Reads work, but some or all keys accept no new values."],
     none: ["error", "no quorum", "Reads fail for some or all keys, and writes may fail too."],

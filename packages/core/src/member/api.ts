@@ -94,7 +94,7 @@ export interface MemberApi {
   /** Which members clients should use. */
   readonly routing: Pick<
     ClientRouting,
-    "hasQuorums" | "slotsWithQuorum" | "turnsAway" | "destinations" | "avoids"
+    "hasUnsteadyLinks" | "hasQuorums" | "slotsWithQuorum" | "turnsAway" | "destinations" | "avoids"
   >;
   status(): MemberStatus;
   /** Prepares a planned stop: tells other members to send no new requests, and lets running ones finish. */

@@ -83,12 +83,12 @@ export class ClientRouting {
     const { topology, placement, isRefusing } = this.#deps;
     this.#refresh();
     // A disk that stalls again and again must not win its clients back in between.
-    if (this.#reachesAll || (isRefusing() && !this.#hasUnsteadyLinks)) return 0;
+    if (this.#reachesAll || (isRefusing() && !this.hasUnsteadyLinks)) return 0;
     // Behind an unsteady uplink, plain keys still work, but conditional writes should be proposed elsewhere.
     const lacksQuorum = ({ id }: NamespaceInfo): boolean =>
       this.#coverage("steady here", id) !== "all" ||
       this.#coverage("steady", id) !== "all" ||
-      (this.#hasUnsteadyLinks &&
+      (this.hasUnsteadyLinks &&
         placement.spansRegions(id) &&
         this.#coverage("steady deciders", id) !== "all");
     if (!topology.namespaces.some(lacksQuorum)) return 0;
@@ -97,7 +97,7 @@ export class ClientRouting {
 
   /** Whether requests should avoid `peer`, because its link is unsteady and the fault is not at this end. */
   avoids(peer: MemberId): boolean {
-    if (!this.#hasUnsteadyLinks) return false;
+    if (!this.hasUnsteadyLinks) return false;
     const peers = this.#deps.peers();
     return peers.isUnsteady(peer) && (this.#impairment === 0 || peers.impairmentOf(peer) > this.#impairment);
   }
@@ -108,7 +108,7 @@ export class ClientRouting {
    * all other members use.
    */
   leastImpaired(members: readonly MemberId[]): readonly MemberId[] {
-    if (!this.#hasUnsteadyLinks) return members;
+    if (!this.hasUnsteadyLinks) return members;
     const { self, peers } = this.#deps;
     const impairments = members.map((id) => (id === self ? this.#impairment : peers().impairmentOf(id)));
     const least = Math.min(...impairments);
@@ -157,7 +157,8 @@ export class ClientRouting {
     return localMembers(topology).flatMap(({ id }) => (isUsable(id) && !isWarmingUp(id) ? [id] : []));
   }
 
-  get #hasUnsteadyLinks(): boolean {
+  /** Whether either end of some link finds it unsteady. */
+  get hasUnsteadyLinks(): boolean {
     return this.#deps.peers().unsteady.length > 0;
   }
 
@@ -169,7 +170,7 @@ export class ClientRouting {
   /** A member that is often slow does not count itself, or it would seem better off than a healthy one. */
   #isUnsteady(member: MemberId): boolean {
     const { self, peers, isOftenSlow } = this.#deps;
-    return member === self ? this.#hasUnsteadyLinks && isOftenSlow() : peers().isUnsteady(member);
+    return member === self ? this.hasUnsteadyLinks && isOftenSlow() : peers().isUnsteady(member);
   }
 
   #refresh(): void {

@@ -159,7 +159,7 @@ export function decidedText(namespaces: readonly Namespace[]): string {
   const strong = namespaces.filter(({ policy }) => POLICIES[policy].hasSerialReads);
   const others = namespaces.filter(({ policy }) => !POLICIES[policy].hasSerialReads);
   const conditional =
-    "conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key)";
+    "conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key) and serial reads (such as WATCH)";
   return [
     ...(others.length === 0 ? [] : [`${conditional} in ${namespacesText(others)}`]),
     ...(strong.length === 0 ? [] : [`reads and writes in ${namespacesText(strong)}`]),

@@ -55,9 +55,9 @@ test("a restart is unsafe while another member is rebuilding its Merkle trees or
 });
 
 test("a member that turns its clients away because it is unsteady says so", () => {
-  const { peers } = member([]).status();
-  const made = member([], 3, { peers: peers.map((peer) => ({ ...peer, unsteady: peer.lapses })) });
-  Object.assign(made.routing, { turnsAway: () => true });
+  // A member that pauses finds nothing wrong with its peers, and knows of the fault only from their pings.
+  const made = member([]);
+  Object.assign(made.routing, { turnsAway: () => true, hasUnsteadyLinks: true });
   expect(readiness(made, "traffic").missing).toMatchObject([{ code: "unsteady" }]);
 });
 

@@ -76,7 +76,7 @@ export function readiness(
   if (turnsAway || wanted === "restart") missing.push(...missingQuorums(member, gone, leaving));
   if (turnsAway && missing.every(({ code }) => code === "warm-up"))
     missing.push(
-      peers.some(({ unsteady }) => unsteady !== null)
+      member.routing.hasUnsteadyLinks
         ? { code: "unsteady", text: "this member or its links keep failing; see: kvorum status" }
         : { code: "quorum", text: "this member cannot reach enough of the other members" },
     );
@@ -159,6 +159,7 @@ function missingQuorums(
   // A restart must not make a quorum depend on an unsteady member.
   if (gone !== null) for (const id of up) if (member.routing.avoids(id)) up.delete(id);
   const availabilityOf = availabilityIn(topology, (id) => up.has(id));
+  const region = topology.regions.length > 1 ? ` in ${localRegion(topology).name}` : "";
   const own = topology.namespaces.filter(({ id }) => availabilityOf(id).length > 0);
   return [...new Set(own.map(({ n }) => n))].flatMap((n) => {
     const group = own.filter((info) => info.n === n);
@@ -175,7 +176,7 @@ function missingQuorums(
     // This sentence has no counts: each member knows only its own, and the CLI merges equal sentences.
     const text =
       gone !== null
-        ? `keys of ${where} would have no quorum without ${unavailable.join(", ")}`
+        ? `keys of ${where} would have no quorum${region} without ${unavailable.join(", ")}`
         : `${short.length} of ${held.length} partitions of ${where} have no quorum: this member cannot reach ${unavailable.join(", ")}`;
     return [{ code: "quorum" as const, text }];
   });

@@ -115,7 +115,7 @@ function findingsWith(status: (id: number) => StatusRow | null) {
 const IN_AU =
   "Rejected in au: reads and writes in namespace locks; cluster changes; user changes and feed reads.";
 const IN_OTHERS =
-  "Rejected in eu, us: conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key) in namespace default.";
+  "Rejected in eu, us: conditional writes (such as INCR, HSET, SET NX, scripts, and any write of a global key) and serial reads (such as WATCH) in namespace default.";
 
 test("healthy regions serve everything that they store, and every link has a round-trip time", () => {
   const { table, links, findings } = consoleAt(1, isolating());
