@@ -27,9 +27,9 @@ function atReserve(options: VirtualClusterOptions, full = [1, 2, 3]): VirtualClu
 }
 
 /** The commands after which a full member has a row for the absent key. */
-function usingReserve(cluster: VirtualCluster): string[] {
+function usingReserve(cluster: VirtualCluster, client = 1): string[] {
   for (const [at, command] of FREEING_NOTHING.entries())
-    cluster.ask(1, command.replaceAll("$", `absent-${at}-`));
+    cluster.ask(client, command.replaceAll("$", `absent-${at}-`));
   cluster.sim.pass(1_000);
   const keys = cluster.sim
     .member(3)
@@ -68,7 +68,7 @@ test("under merge, the delete of an absent key is refused if no region has space
 testPlanted([
   {
     bug: "a full region stores the tombstones of absent keys that another region has written",
-    run: (code: CoreCode) => usingReserve(atReserve({ policy: "merge", regions: 2, code })),
+    run: (code: CoreCode) => usingReserve(atReserve({ policy: "merge", regions: 2, code }), 4),
     patches: [patch("replication/replica/admission.ts", "&& !deletesNothing(record)", "")],
     problem: /^DEL \$ has used the reserve/,
   },

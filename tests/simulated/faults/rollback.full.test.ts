@@ -432,5 +432,7 @@ testPlanted([
     run: restarts(policy, actorsMax),
     patches: [NEVER_WAITS],
     problem: /^too many actors: /,
+    // The gate's few restarts cannot exceed the larger limit.
+    isNightly: actorsMax > 1,
   })),
 ]);

@@ -4,11 +4,15 @@ import { patch } from "../mutants/mutant.ts";
 import { DUELS, duelScenario } from "../scenarios/duels.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
-function duelsOver(subjects: RegExp): (code: CoreCode) => string[] {
+/** Each `variant` has other seeds. */
+function duelsOver(subjects: RegExp, variant = 0): (code: CoreCode) => string[] {
   return (code) =>
-    DUELS.flatMap(({ subject }, seed) =>
-      subjects.test(subject) ? duelScenario(seed, code).map((problem) => `seed ${seed}: ${problem}`) : [],
-    );
+    DUELS.flatMap(({ subject }, at) => {
+      const seed = variant * DUELS.length + at;
+      return subjects.test(subject)
+        ? duelScenario(seed, code).map((problem) => `seed ${seed}: ${problem}`)
+        : [];
+    });
 }
 
 const TOPOLOGIES = { run: duelsOver(/topology/), problem: /decided twice/ };
@@ -34,6 +38,7 @@ testPlanted([
   },
   {
     ...TOPOLOGIES,
+    run: duelsOver(/topology/, 1),
     bug: "a voter does not store its promise",
     patches: [
       patch(

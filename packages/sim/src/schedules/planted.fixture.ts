@@ -35,7 +35,8 @@ export function testPlanted(schedules: readonly PlantedSchedule[]): void {
   test("the planted bugs apply to the current source of core", () => {
     for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
   });
-  test.each(due)("planted: $bug", async ({ patches, run, problem }) => {
+  // One bug for each schedule shows that it reaches its state. The nightly set plants the others too.
+  test.each(IS_NIGHTLY ? due : distinct)("planted: $bug", async ({ patches, run, problem }) => {
     expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
   });
 }

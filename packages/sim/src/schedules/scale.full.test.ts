@@ -226,7 +226,8 @@ function stalledEngines(code: CoreCode): string[] {
   for (const id of [2, 3]) sim.member(id).disk.hang("engine-writes");
   let failed = 0;
   for (let i = 0; i < 200; i++) {
-    const request = i < 100 ? script.put(1, `key-${i}`) : script.get(1, `key-${2 * (i - 100)}`);
+    // Member 1 would tell the others of each record, so that they need not read it.
+    const request = i < 100 ? script.put(2, `key-${i}`) : script.get(2, `key-${2 * (i - 100)}`);
     if (script.ended(request).code !== "OK") failed++;
   }
   bench.atMost("requests that failed", failed, 0);
