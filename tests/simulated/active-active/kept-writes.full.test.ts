@@ -7,7 +7,10 @@ import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";
 import { between, pickFrom } from "../../../packages/sim/src/environment/draws.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
-import { type PlantedSchedule, testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import {
+  type PlantedSchedule,
+  testSlowPlanted,
+} from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import { KeptWrites, type Turn } from "./kept-writes.fixture.ts";
 
 /** Backlogs take ten seconds or more to arrive, as they would after a long outage. */
@@ -22,7 +25,7 @@ const twoRegions: PlantedSchedule["run"] = (code) => {
   return cluster.judge();
 };
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "a write with a context replaces a value that it has not seen",
     patches: [

@@ -10,7 +10,10 @@ import { ENTRY_BYTES } from "../../../packages/core/src/algorithms/version/recor
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { FAST_GC } from "../../../packages/sim/src/scenarios/tombstone-gc.ts";
-import { type PlantedSchedule, testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import {
+  type PlantedSchedule,
+  testSlowPlanted,
+} from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import { VirtualCluster, type VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
 
 /** The first region, which decides conditional writes by default. */
@@ -385,7 +388,7 @@ function restarts(policy: "merge" | "siblings", actorsMax: number): PlantedSched
 const CHECK = "cluster/peers/rollback-check.ts";
 const NEVER_WAITS = patch("coordinator/cas/attempt.ts", "isRecent && hasTime", "false");
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "a rolled-back region forks the topology",
     run: changeInIsolation,

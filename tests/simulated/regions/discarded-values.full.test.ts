@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { loadPatchedCore } from "../../../packages/sim/src/mutants/patched-core.ts";
-import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import { testSlowPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
 import { ASIA, EU, Regions, US } from "./regions.fixture.ts";
 
@@ -97,7 +97,7 @@ function pagedEntries(code: CoreCode): string[] {
 
 const ALONE = [patch("coordinator/cas/acceptors.ts", "protocol < PROTOCOL_SHARED_LEDGER", "true")];
 
-testPlanted([
+testSlowPlanted([
   ...(
     [
       ["a field that loses a join", afterLoss(joinedFields, { policy: "merge", regions: 2 }, [EU, US])],

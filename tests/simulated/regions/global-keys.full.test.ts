@@ -5,7 +5,7 @@
 import { describe } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
-import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import { testSlowPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
 import { BUGS } from "./planted-bugs.fixture.ts";
 import { ASIA, EU, Regions, US } from "./regions.fixture.ts";
@@ -278,7 +278,7 @@ describe.each<VirtualClusterOptions>([
       return cluster.problems;
     };
   const late = on(latePlainWrites);
-  testPlanted([
+  testSlowPlanted([
     {
       bug: "a plain write renews a lock",
       patches: BUGS.neverGlobal,
@@ -358,7 +358,7 @@ describe.each<VirtualClusterOptions>([
   ]);
   if (options.regions === 3)
     describe("with a majority of regions", () => {
-      testPlanted([
+      testSlowPlanted([
         {
           bug: "a plain write of the proposer's region overtakes a lock",
           patches: BUGS.overtakesLock,

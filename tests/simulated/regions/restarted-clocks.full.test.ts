@@ -2,7 +2,7 @@
 import { describe } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
-import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import { testSlowPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import { EU, Regions, US } from "./regions.fixture.ts";
 
 const BOOT = "member/boot.ts";
@@ -53,7 +53,7 @@ describe.each(["merge", "lww"] as const)("%s", (policy) => {
     return c.problems;
   };
   const problem = /GET deleted/;
-  testPlanted([
+  testSlowPlanted([
     { bug: "a member starts at once after a kill", patches: NO_WAIT, run: after(quickRestart), problem },
     { bug: "a neighbor starts at once after a power cut", patches: NO_WAIT, run: after(powerCut), problem },
     { bug: "a member starts at once in a crash loop", patches: NO_WAIT, run: after(crashLoop), problem },

@@ -4,7 +4,7 @@ import { IS_NIGHTLY } from "@kvorum/testkit";
 import { describe, expect, test } from "vitest";
 import type { CoreCode } from "../../../packages/sim/src/environment/core-code.ts";
 import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
-import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import { testSlowPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import { ASIA, EU, Regions, US } from "./regions.fixture.ts";
 
 const ROUND_TRIP_US = 80_000;
@@ -112,7 +112,7 @@ function contended(code: CoreCode): string[] {
   return c.problems;
 }
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "every region keeps proposing a hot key",
     patches: [patch("coordinator/cas/giving-way.ts", "if (!batch.mayGiveWay)", "if (true)")],

@@ -18,7 +18,7 @@ import { patch } from "../../../packages/sim/src/mutants/mutant.ts";
 import { FAST_GC } from "../../../packages/sim/src/scenarios/tombstone-gc.ts";
 import { change } from "../../../packages/sim/src/scenarios/topology-steps.ts";
 import { linesOf } from "../../../packages/sim/src/schedules/one-key.fixture.ts";
-import { testPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
+import { testSlowPlanted } from "../../../packages/sim/src/schedules/planted.fixture.ts";
 import type { VirtualClusterOptions } from "../../fixtures/virtual-cluster.fixture.ts";
 import { Regions } from "./regions.fixture.ts";
 
@@ -161,7 +161,7 @@ function collected(code: CoreCode): string[] {
   return c.expectAfter(1_000);
 }
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "tombstone GC clears a value that is not committed",
     patches: [

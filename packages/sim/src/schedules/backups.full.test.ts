@@ -473,7 +473,7 @@ testPlanted([
       patch(
         EXPORT,
         "import { mergeRecords,",
-        'import { versionsOf } from "../../algorithms/version/record.ts";\nimport { mergeRecords,',
+        'import { versionsOf } from "../algorithms/version/record.ts";\nimport { mergeRecords,',
       ),
       patch(
         EXPORT,

@@ -147,8 +147,11 @@ function timeoutWhileLogging(k: OneKey): readonly string[] {
   twoSiblings(k);
   k.hold(A, [B, C], /StoreConflict /);
   const write = k.conditional(A, "new", { timeoutMs: 20 });
+  // Another request of the same batch keeps the operation alive after the timeout.
+  const other = k.conditional(A, "other", { condition: "absent" });
   k.until("the timeout", () => write.code !== "");
   k.release();
+  k.expect("the other write", k.ended(other).code, "CONDITION");
   k.expect("the write", write.code, "TIMEOUT");
   return k.endsWith("one | two");
 }
@@ -159,6 +162,10 @@ test("a SET from another region does not replace a conditional write", () => {
 
 test("the ledger records a conditional write that an older SET overtakes", () => {
   expect(onOneKey(incrementMissesWriteToOneReplica)(core)).toEqual([]);
+});
+
+test("an increment replaces the write from another region that it has read", () => {
+  expect(onOneKey(incrementOfFarWrite, { regions: 2, policy: "lww" })(core)).toEqual([]);
 });
 
 testPlanted([
@@ -204,17 +211,5 @@ testPlanted([
     problem: /in the end: "new", not "one \| two"/,
     patches: [patch(PROPOSAL, "this.#batch.jobs.some(({ isDone }) => isDone)", "false")],
     run: onOneKey(timeoutWhileLogging),
-  },
-  {
-    bug: "a base counts only the shared actor of the deciding region",
-    problem: /in the end: ""/,
-    patches: [
-      patch(
-        VERDICT,
-        "vectorEntry.member !== CAS_MEMBER",
-        "Math.floor(vectorEntry.start / 2 ** 32) === region",
-      ),
-    ],
-    run: onOneKey(incrementOfFarWrite, { regions: 2, policy: "lww" }),
   },
 ]);

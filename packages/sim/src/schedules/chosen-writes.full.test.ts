@@ -10,7 +10,7 @@ import { keyBytes, keyText } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import { ChosenWrite, NO_ROWS, type ConditionalSpec, lockBy } from "./chosen-write.fixture.ts";
 import { isServing } from "./is-serving.fixture.ts";
-import { type PlantedSchedule, testPlanted } from "./planted.fixture.ts";
+import { type PlantedSchedule, testSlowPlanted } from "./planted.fixture.ts";
 import { addMember } from "./regions.fixture.ts";
 
 /** The members of the first region that are not isolated, and those of the second region. */
@@ -379,7 +379,7 @@ function purgeMeanwhile(code: CoreCode): readonly string[] {
 const THREE_REGIONS = { members: 9, regions: 3 };
 const SPARES = { ...THREE_REGIONS, spares: 3 };
 
-testPlanted([
+testSlowPlanted([
   ...RACES.map((race) => ({
     bug: `a takeover copies no acceptor rows, and ${race.name} arrives late`,
     problem: /the second has ignored/,

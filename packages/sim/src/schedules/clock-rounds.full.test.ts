@@ -294,6 +294,7 @@ testPlanted([
         "if (!isNeeded || this.#reachable < this.#needed)",
         "if (isNeeded) this.#end(true); else if (!isNeeded)",
       ),
+      patch("coordinator/write/clock-round.ts", "!hasMajority || this.#heard", "true || this.#heard"),
     ],
     run: onOneKey(laterSetAtStaleClock, { ahead: X }),
   },

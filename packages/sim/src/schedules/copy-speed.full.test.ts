@@ -6,7 +6,7 @@ import { type Bytes, DEFAULT_LIMITS, SLOTS, type Task, bucketStart, runTask } fr
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { GrowingCluster } from "./move-costs.fixture.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 /** The 200 MB and the limits on copying them are divided by this, so that the test stays cheap. */
 const SCALE = 20;
@@ -62,7 +62,7 @@ function backup(code: CoreCode): string[] {
 
 const SLOW_RAMP = patch("control/budget.ts", "if (rate > harm.rate)", "if (false)");
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "a join of 1 MB speeds up cautiously although no client has complained",
     problem: /the join took/,

@@ -2,7 +2,7 @@
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { DUELS, duelScenario } from "../scenarios/duels.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 /** Each `variant` has other seeds. */
 function duelsOver(subjects: RegExp, variant = 0): (code: CoreCode) => string[] {
@@ -20,7 +20,7 @@ const KEYS = { run: duelsOver(/key/), problem: /the append of/ };
 const PROPOSER = "membership/voting/topology-proposer.ts";
 const PROMISES = "coordinator/cas/promises.ts";
 
-testPlanted([
+testSlowPlanted([
   {
     ...TOPOLOGIES,
     bug: "a proposer adopts the topology with the highest promise",

@@ -6,7 +6,7 @@
 import { toyChange } from "@kvorum/core/for-simulator";
 import { patch } from "../mutants/mutant.ts";
 import { CALM_NETWORK } from "../scenarios/script.ts";
-import { A, B, C, type OneKey, REPLICAS, type Reply, X, Y, onOneKey } from "./one-key.fixture.ts";
+import { A, B, type OneKey, REPLICAS, type Reply, X, Y, onOneKey } from "./one-key.fixture.ts";
 import { testPlanted } from "./planted.fixture.ts";
 
 const CLIENTS = 20;
@@ -15,11 +15,11 @@ const NO_LINGER = patch("coordinator/operation/linger.ts", "ANSWERED_MIN = 4", "
 
 /**
  * Returns a schedule that checks that all clients share each round, apart from the first few. `syncsPerRound`
- * is the number of fsyncs per round at each replica.
+ * is the number of fsyncs per round at the first replica, which takes part in every round.
  */
 function closedLoop(ask: (k: OneKey) => Reply, syncsPerRound: number): (k: OneKey) => readonly string[] {
   return (k) => {
-    const syncs = (): number => k.sim.member(C).process?.api?.status().storage.syncs ?? NaN;
+    const syncs = (): number => k.sim.member(A).process?.api?.status().storage.syncs ?? NaN;
     const before = syncs();
     let open: Reply[] = [];
     for (let asked = 0; asked < REQUESTS; k.pass(0.01)) {

@@ -20,7 +20,7 @@ import { keyBytes } from "../workloads/key-bytes.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { SimConfig } from "../environment/config.ts";
 import type { SimCluster } from "../environment/sim-cluster.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 const ROUND_MS = 3 * FAST_GC.recordAgeMsMax;
 /**
@@ -224,7 +224,7 @@ function pausedWithOrphanedData(code: CoreCode): readonly string[] {
   return orphaned.filter((key) => left.has(key)).map((key) => `${key} reappeared or was never purged`);
 }
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "nothing is planned while any partition moves",
     problem: /partition \d+ at \S+ waits/,

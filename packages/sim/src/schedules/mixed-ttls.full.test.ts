@@ -8,7 +8,7 @@ import { patch } from "../mutants/mutant.ts";
 import { type FormedCluster, formed } from "../scenarios/script.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keyText } from "../workloads/key-bytes.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 const DAY_MS = 86_400_000;
 /** The sessions do not fit in one page, and outnumber the pages too much for a read of the whole slot. */
@@ -113,7 +113,7 @@ function freed(code: CoreCode): readonly string[] {
 
 const GC = "repair/tombstone-gc/tombstone-gc.ts";
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "the count of live keys decides whether a slot is read",
     problem: /the expired page remains/,

@@ -27,6 +27,15 @@ export interface PlantedSchedule {
 }
 
 export function testPlanted(schedules: readonly PlantedSchedule[]): void {
+  register(schedules, true);
+}
+
+/** For schedules that take long: the gate runs them with the real core, and only the nightly set plants. */
+export function testSlowPlanted(schedules: readonly PlantedSchedule[]): void {
+  register(schedules, false);
+}
+
+function register(schedules: readonly PlantedSchedule[], isPlantedInGate: boolean): void {
   const due = schedules.filter(({ isNightly = false }) => IS_NIGHTLY || !isNightly);
   const distinct = due.filter(({ run }, at) => due.findIndex((other) => other.run === run) === at);
   test.each(distinct)("guards against: $bug", ({ run }) => {
@@ -36,7 +45,8 @@ export function testPlanted(schedules: readonly PlantedSchedule[]): void {
     for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
   });
   // One bug for each schedule shows that it reaches its state. The nightly set plants the others too.
-  test.each(IS_NIGHTLY ? due : distinct)("planted: $bug", async ({ patches, run, problem }) => {
+  const inGate = isPlantedInGate ? distinct : [];
+  test.each(IS_NIGHTLY ? due : inGate)("planted: $bug", async ({ patches, run, problem }) => {
     expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));
   });
 }

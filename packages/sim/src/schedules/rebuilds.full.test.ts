@@ -10,7 +10,7 @@ import { BackupCluster } from "../scenarios/backups.ts";
 import { rebuildScenario } from "../scenarios/rebuilds.ts";
 import { CALM_NETWORK } from "../scenarios/script.ts";
 import { FAST_GC } from "../scenarios/tombstone-gc.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 import { change } from "../scenarios/topology-steps.ts";
 
 /** A cluster in which only the first region has a backup. */
@@ -147,11 +147,11 @@ function feedDuringPartition(code: CoreCode): string[] {
 }
 
 const seed = (number: number) => (code: CoreCode) => rebuildScenario(number, code);
-/** Seeds in which a lost region is added again, and in which only some regions have a backup. */
-const [LOST_REGION, SOME_BACKUPS] = [seed(8), seed(11)];
+/** Seeds in which a lost region is added again, and in which other regions than the default decide. */
+const [LOST_REGION, OTHER_DECIDERS] = [seed(8), seed(11)];
 const REBUILD = "backup/rebuild.ts";
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "one side of a split brain is restored silently",
     problem: /would exit with 0/,
@@ -184,21 +184,21 @@ testPlanted([
   },
   {
     bug: "a region without a backup needs no confirmation",
-    problem: /but the cluster served/,
+    problem: /would exit with 0/,
     patches: [patch("changes/replication-lag.ts", "unread.length < quorum", "true")],
-    run: SOME_BACKUPS,
+    run: unseenPartition,
   },
   {
     bug: "the reported time ignores the other regions",
     problem: /the backups report an instant/,
     patches: [patch("backup/assessment.ts", "intersected(periods, covered)", "covered")],
-    run: SOME_BACKUPS,
+    run: LOST_REGION,
   },
   {
     bug: "the deciding regions are not restored",
     problem: /was rebuilt as/,
     patches: [patch(REBUILD, "?? decidersStep(topology, info, source)", "")],
-    run: SOME_BACKUPS,
+    run: OTHER_DECIDERS,
   },
   {
     bug: "the last surviving member withholds its journal",

@@ -12,7 +12,7 @@ import { FAST_GC } from "../scenarios/tombstone-gc.ts";
 import { keysOnDisks } from "../scenarios/restore-steps.ts";
 import { BackupProcess } from "../workloads/backup-process.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 /** A cluster whose backups have run for longer than the margin. */
 class BackupFixture extends BackupCluster {
@@ -382,7 +382,7 @@ const RESTORE = "backup/restore.ts";
 const STEPS = "backup/clock-steps.ts";
 const BACKUP = "backup/backup.ts";
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "a backup stream that ends earlier is dropped",
     problem: /restored: a read missed an acknowledged write/,

@@ -10,7 +10,7 @@ import { join } from "../scenarios/operator.ts";
 import { RestoreSteps, keysOnDisks } from "../scenarios/restore-steps.ts";
 import { restoreScenario } from "../scenarios/restores.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 const [FIRST, SECOND] = ["region-1", "region-2"];
 
@@ -175,7 +175,7 @@ const FILED_UNSTABLY = [
   ),
 ];
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "purge requests are stored under an unstable key, and a region is added",
     problem: /a restored copy resurrected/,

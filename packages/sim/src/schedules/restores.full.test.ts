@@ -7,7 +7,7 @@ import { join } from "../scenarios/operator.ts";
 import { RestoreSteps, keysOnDisks } from "../scenarios/restore-steps.ts";
 import { restoreScenario } from "../scenarios/restores.ts";
 import type { CoreCode } from "../environment/core-code.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 /**
  * Restores all five members: four from copies made before keys were purged, and one from a copy made
@@ -127,7 +127,7 @@ function replicaBehind(code: CoreCode): readonly string[] {
   return script.valuesAt(1, missed).includes(id) ? problems : ["a write that two replicas had is lost"];
 }
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "a copy made before a move is assumed to contain the partition",
     problem: /the last copies are gone/,

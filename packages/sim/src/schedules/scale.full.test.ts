@@ -20,7 +20,7 @@ import { join } from "../scenarios/operator.ts";
 import { CALM_NETWORK, type OperationOptions, Script } from "../scenarios/script.ts";
 import type { CoreCode } from "../environment/core-code.ts";
 import type { SimConfig } from "../environment/config.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 /** With this limit every request counts as slow, so the background budget stays at its floor. */
 const BUSY = { targetP99Ms: 0.01 };
@@ -368,7 +368,7 @@ function regionOutage(code: CoreCode): string[] {
   return bench.end(1_000);
 }
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "stored trees are not loaded",
     problem: /records read at startup/,

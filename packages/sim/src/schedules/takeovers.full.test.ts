@@ -62,12 +62,17 @@ function acceptLate(code: CoreCode): readonly string[] {
   for (const member of [2, 3]) sim.network.hold(1, member, () => true);
   // The new region must not copy the proposal from its proposer's own acceptor.
   for (const far of [4, 5, 6]) sim.cut(1, far);
+  // A running proposer would find its acceptors silent, and give up before the takeover is complete.
+  sim.pass(30);
+  sim.member(1).pause();
   takeOver(script, 3, "region-2");
   const next = ended(
     script,
     attempt(script, 5, key, "next", { condition: "value", operand: bytes("before") }),
   );
   for (const member of [2, 3]) sim.network.hold(1, member, null);
+  sim.pass(10);
+  sim.member(1).resume();
   const codes = [ended(script, late), next];
   return codes.filter((each) => each === "OK").length < 2 ? [] : ["two clients have replaced the same value"];
 }
@@ -150,7 +155,10 @@ testPlanted([
   {
     bug: "the previous deciding region's acceptors keep accepting proposals",
     problem: /two clients have replaced the same value/,
-    patches: [patch("cluster/topology/decisions.ts", "fencedIn(still, epoch)", "still")],
+    patches: [
+      patch("cluster/topology/decisions.ts", "fencedIn(still, epoch)", "still"),
+      patch("cluster/topology/handovers.ts", "fencedIn(preferenceLists, epoch + 1)", "preferenceLists"),
+    ],
     run: acceptLate,
   },
   {

@@ -17,7 +17,7 @@ import {
   unsteadyAccordingTo,
 } from "../scenarios/gray-failures.ts";
 import { Script } from "../scenarios/script.ts";
-import { testPlanted } from "./planted.fixture.ts";
+import { testSlowPlanted } from "./planted.fixture.ts";
 
 const STEADINESS = "cluster/peers/steadiness.ts";
 const ROUTING = "member/client-routing.ts";
@@ -156,7 +156,7 @@ test("a preempted proposer does not back off for longer because one deciding reg
   expect(runRecurringFailure(core, setup, FLAPS)).toEqual([]);
 });
 
-testPlanted([
+testSlowPlanted([
   {
     bug: "failure detection has no memory",
     patches: [patch("cluster/peers/lapses.ts", "this.penalty - excused >=", "0 >=")],
