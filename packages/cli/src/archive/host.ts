@@ -1,5 +1,5 @@
 /** Adapters that give core's backup and restore code access to this process and to the cluster. */
-import { randomInt, randomUUID } from "node:crypto";
+import { createCipheriv, createDecipheriv, randomBytes, randomInt, randomUUID } from "node:crypto";
 import { type FileHandle, open, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -37,7 +37,10 @@ async function usersOf(link: RegionLink): Promise<Uint8Array> {
 
 const SORT_MEMORY_BYTES = 32 * 1024 * 1024;
 
-/** Runs `use` with temporary files. They have no names, so they disappear even after a crash. */
+/**
+ * Runs `use` with temporary files. They have no names, so they disappear even after a crash. Their blocks may
+ * stay on the disk, so each file is encrypted with a key that exists only in memory.
+ */
 export async function withSpill<Result>(use: (spill: Spill) => Promise<Result>): Promise<Result> {
   const files = new Set<FileHandle>();
   const create = async (): Promise<SpillFile> => {
@@ -45,20 +48,24 @@ export async function withSpill<Result>(use: (spill: Spill) => Promise<Result>):
     const file = await open(path, "wx+", 0o600);
     files.add(file);
     await rm(path);
+    const secret = ["aes-256-ctr", randomBytes(32), randomBytes(16)] as const;
+    const [cipher, decipher] = [createCipheriv(...secret), createDecipheriv(...secret)];
     let [writtenBytes, readBytes] = [0, 0];
     /** Each piece follows its length, because a list of the lengths would grow with the file. */
     const append = async (piece: Uint8Array): Promise<void> => {
-      await file.writeFile(Buffer.concat([new Uint8Array(Uint32Array.of(piece.length).buffer), piece]));
+      await file.writeFile(
+        Buffer.concat([cipher.update(Uint32Array.of(piece.length)), cipher.update(piece)]),
+      );
       writtenBytes += 4 + piece.length;
     };
-    const take = async (length: number): Promise<Uint8Array> => {
+    const take = async (length: number): Promise<Buffer> => {
       const { buffer, bytesRead } = await file.read(new Uint8Array(length), 0, length, readBytes);
       if (bytesRead < length) throw new Error("the temporary file was truncated");
       readBytes += length;
-      return buffer;
+      return decipher.update(buffer);
     };
     const read = async (): Promise<Uint8Array | null> => {
-      if (readBytes < writtenBytes) return take(new Uint32Array((await take(4)).buffer)[0] ?? 0);
+      if (readBytes < writtenBytes) return plainBytes(await take((await take(4)).readUInt32LE()));
       files.delete(file);
       await file.close();
       return null;
