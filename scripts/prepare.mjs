@@ -31,8 +31,8 @@ function removeLinkToClone() {
   mkdirSync(target);
 }
 
-const isBuilt = !existsSync(join(COMMAND, "src"));
-// npm sets this variable only while it prepares a clone of its own.
-const isFirstRun = process.env["_PACOTE_NO_PREPARE_"] !== undefined;
-if (isFirstRun && !isBuilt) build();
-else if (!isFirstRun && isBuilt) removeLinkToClone();
+// Only npm's own clone may be changed, never a developer's.
+if (process.cwd().includes("/_cacache/tmp/git-clone")) {
+  if (existsSync(join(COMMAND, "src"))) build();
+  else removeLinkToClone();
+}

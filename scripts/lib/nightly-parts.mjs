@@ -15,7 +15,7 @@ const PATTERNS = {
   schedules: /^packages\/sim\/src\/schedules\//,
   simulated: /^tests\/simulated\//,
   releases: /^tests\/releases\//,
-  deployment: /\/(chart|containers|kubernetes|package)\.nightly/,
+  deployment: /\/(chart|containers|kubernetes|(git-)?package)\.nightly/,
   runbooks: /\/operating-commands\./,
   manual: /-page\.nightly/,
   // This file checks the timeouts of client libraries in real time, so nothing may run beside it.
