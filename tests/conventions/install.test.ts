@@ -20,6 +20,7 @@ test("npm ci prints no warning on the oldest supported Node.js version", () => {
     ".npmrc",
     "package.json",
     "package-lock.json",
+    "scripts/prepare.mjs",
     ...workspaces.map((path) => `${path}/package.json`),
   ])
     cpSync(join(root, file), join(cwd, file));
