@@ -98,6 +98,23 @@ export function planShard(
   return { sources, isIntact: merged.some(hasLogAfterSnapshot) };
 }
 
+/**
+ * The sources of a repeated restore of the latest state, for the instants `sinceMs` and `LATEST`. The first
+ * may need older snapshots. They must not count for the second: if the log has a gap, they would bring back
+ * values that were deleted in it.
+ */
+export function sourcesSince(
+  catalog: BackupCatalog,
+  shard: number,
+  namespace: NamespaceId,
+  sinceMs: number,
+): readonly RestoreSource[] {
+  const earlier = planShard(catalog, shard, namespace, { fromMs: sinceMs, toMs: LATEST }).sources;
+  const latest = planShard(catalog, shard, namespace, { fromMs: LATEST, toMs: LATEST }).sources;
+  if (earlier.every(({ snapshot }, at) => snapshot === latest[at]?.snapshot)) return earlier;
+  return [earlier, latest].flatMap((sources, only) => sources.map((source) => ({ ...source, only })));
+}
+
 function hasLogAfterSnapshot({ stream, snapshots }: StreamCandidate): boolean {
   return snapshots.some(({ logFrom }) => logFrom > (stream.chains[0]?.afterStamp ?? Infinity));
 }
@@ -186,8 +203,11 @@ export function groupsOf(
   const groups = new Map<string, NamespaceId[]>();
   for (const namespace of namespaces) {
     const name = Array.from({ length: catalog.shards }, (_, shard) =>
-      planShard(catalog, shard, namespace, period)
-        .sources.map(({ snapshot }) => snapshot?.id ?? -1)
+      (period.toMs === LATEST
+        ? sourcesSince(catalog, shard, namespace, period.fromMs)
+        : planShard(catalog, shard, namespace, period).sources
+      )
+        .map(({ snapshot }) => snapshot?.id ?? -1)
         .sort((a, b) => a - b)
         .join(),
     ).join(";");

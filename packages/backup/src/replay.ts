@@ -133,7 +133,9 @@ export function* replay(
         logs.set(streamName(source.stream), log);
       }
       if (readers.at(-1)?.shard === shard) logs.delete(streamName(source.stream));
-      sequences.push(logEntries(log.before(end), source));
+      // Sources for another instant have their own snapshot, and so their own beginning of the log.
+      const other = sources.find((each) => isSame(each) && each.only !== source.only);
+      sequences.push(logEntries(log.before(end), other === undefined ? [source] : [source, other]));
     }
     if (!(yield* mergeShard(merged(sequences), end, { ...options, accepts }, spill, visit))) return;
   }
@@ -185,11 +187,13 @@ function snapshotEntries(archive: Archive, source: RestoreSource): Pieces<Entry>
   };
 }
 
-function logEntries(changes: Pieces<JournalChange>, source: RestoreSource): Pieces<Entry> {
+function logEntries(changes: Pieces<JournalChange>, sources: readonly RestoreSource[]): Pieces<Entry> {
   return function* () {
     const piece = yield* changes();
     return (
-      piece?.map(({ storageKey, record, stamp, ms }) => ({ storageKey, record, source, stamp, ms })) ?? null
+      piece?.flatMap(({ storageKey, record, stamp, ms }) =>
+        sources.map((source) => ({ storageKey, record, source, stamp, ms })),
+      ) ?? null
     );
   };
 }
@@ -233,7 +237,7 @@ class Merger {
     let known = this.found.get(key, hash);
     if (known === null)
       this.found.set((known = { key, hash, records: this.#instants.map(() => null), later: [] }));
-    if (ms > this.#laterMs) known.later.push(record);
+    if (ms > this.#laterMs && (only ?? 0) === 0) known.later.push(record);
     for (const [at, instant] of this.#instants.entries())
       if (ms <= instant && at === (only ?? at))
         known.records[at] = mergeArchived(known.records[at] ?? null, record);

@@ -37,7 +37,7 @@ import type { Archive } from "./archive.ts";
 import { type BackupCatalog, endMsOf } from "./catalog.ts";
 import type { RestoreSelection } from "./restore-selection.ts";
 import type { Omissions } from "./omissions.ts";
-import { LATEST, groupsOf } from "./plan.ts";
+import { LATEST, groupsOf, sourcesSince } from "./plan.ts";
 import { type KeyRecords, type Replayed, replay, shareBefore } from "./replay.ts";
 import type { Spill } from "./sorting.ts";
 import { type TargetNamespace, type TargetPages, TargetReader } from "./target-reader.ts";
@@ -283,6 +283,9 @@ export class Restore {
         slots,
         instants,
         keepsLater,
+        ...(keepsLater && {
+          sourcesOf: (shard: number) => sourcesSince(catalog, shard, namespaces[0] ?? 0, sinceMs),
+        }),
         accepts: (key: Bytes) => this.#accepts(key),
       };
       yield* replay(archive, catalog, options, spill, function* (replayed) {

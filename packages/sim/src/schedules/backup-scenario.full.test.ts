@@ -19,6 +19,12 @@ test.each(IS_NIGHTLY ? [11, 12, 14, 23, 5040130, 6020191, 7020064] : [12])(
 
 testPlanted([
   {
+    bug: "a repeated restore merges an old snapshot into the latest state, across a gap in the log",
+    problem: /different from the archive without reporting it/,
+    patches: [patch("backup/plan.ts", "snapshot === latest[at]?.snapshot", "true")],
+    run: (code) => backupScenario(9600119, code),
+  },
+  {
     bug: "every stream must be complete, so that a new one removes restorable time",
     problem: /is no longer restorable/,
     patches: [
