@@ -21,7 +21,7 @@ const ADVICE = "see docs/runbooks/unsteady.md";
 
 /** A member, region or link that keeps failing and recovering. */
 export interface UnsteadyPart {
-  /** Its name, as the subject of a sentence. */
+  /** The name of the unsteady member, link or region. A finding uses it as the subject of a sentence. */
   readonly subject: string;
   /** The member, or both ends of a link between members. Empty for regions. */
   readonly members: readonly string[];

@@ -44,7 +44,7 @@ function register(schedules: readonly PlantedSchedule[], isPlantedInGate: boolea
   test("the planted bugs apply to the current source of core", () => {
     for (const { patches } of schedules) expect(() => patchedSources(patches)).not.toThrow();
   });
-  // One bug for each schedule shows that it reaches its state. The nightly set plants the others too.
+  // The gate plants one bug for each schedule, because that is enough to show that it reaches its state.
   const inGate = isPlantedInGate ? distinct : [];
   test.each(IS_NIGHTLY ? due : inGate)("planted: $bug", async ({ patches, run, problem }) => {
     expect(run(await loadPatchedCore(patches))).toContainEqual(expect.stringMatching(problem));

@@ -11,7 +11,7 @@ import { type NamespaceId, type NamespaceInfo, POLICIES, SYSTEM_NAMESPACE } from
 import type { Topology } from "../../model/topology.ts";
 import { KeyPlacement } from "./key-placement.ts";
 
-/** What works for the keys of one partition, for the clients of one region. */
+/** The availability of one partition to one region's clients. It differs by region, as quorums do. */
 export interface Availability {
   /** The partition's first slot. */
   readonly slot: number;
