@@ -191,8 +191,8 @@ testSlowPlanted([
   {
     bug: "a proposer behind a lossy link is asked first",
     patches: [
-      patch(ROUTING, "if (!this.#hasUnsteadyLinks) return false;", "return false;"),
-      patch(ROUTING, "if (!this.#hasUnsteadyLinks) return members;", "return members;"),
+      patch(ROUTING, "if (!this.hasUnsteadyLinks) return false;", "return false;"),
+      patch(ROUTING, "if (!this.hasUnsteadyLinks) return members;", "return members;"),
     ],
     run: recurring(FIRST_REGION, "a third of the packets are lost"),
     problem: COSTS,
