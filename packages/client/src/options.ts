@@ -93,7 +93,7 @@ export interface ChangeHashOptions extends ConditionalOptions {
 }
 
 export interface UpdateOptions extends ConditionalOptions {
-  /** The new time to live. `keep`, the default, keeps the expiry that was read (of siblings, the latest). */
+  /** The new time to live. `keep`, the default, keeps the key's expiry (of siblings, the latest). */
   readonly ttlMs?: number | "keep" | "none";
 }
 

@@ -183,10 +183,14 @@ export class Store<T> {
       const next = await within(deadline, "the update callback", change(current));
       if (next === KEEP) return { value: current, receipt: null };
       const how = this.#conditionWords(read.kind === "absent" ? "absent" : { context: read.context });
+      const { ttlMs = "keep" } = options;
+      // A TTL update does not fail the condition, so writing back the expiry that was read would undo it.
+      const expiry =
+        ttlMs === "keep" && read.kind === "value" ? ["KEEPTTL"] : updatedExpiryWords(read, options);
       const updated = await unless(
         "CONDITION",
         null,
-        this.#replace(name, read, next, [...how, ...quorumWords(options)], options, deadline),
+        this.#replace(name, read, next, [...how, ...quorumWords(options)], expiry, deadline),
       );
       if (updated !== null) return updated;
       const waitMs = backoffMs(losses, CONTENTION_MS);
@@ -225,7 +229,7 @@ export class Store<T> {
         read,
         next,
         writeWords({ ...options, context: read.context }),
-        options,
+        updatedExpiryWords(read, options),
         deadline,
       );
     });
@@ -360,7 +364,7 @@ export class Store<T> {
     read: Read<T>,
     next: T | typeof REMOVE,
     how: readonly Word[],
-    { ttlMs = "keep" }: UpdateOptions,
+    expiry: readonly Word[],
     deadline: Deadline,
   ): Promise<Updated<T>> {
     if (next === REMOVE) {
@@ -368,10 +372,6 @@ export class Store<T> {
       const { receipt } = deletedOf(await this.#write(["KV.DEL", key, ...how], deadline));
       return { value: undefined, receipt };
     }
-    const expiry = optionWords({
-      TTL: typeof ttlMs === "number" ? ttlMs : undefined,
-      PXAT: ttlMs === "keep" ? lastExpiryMs(read) : undefined,
-    });
     const reply = await this.#write(["KV.PUT", key, this.#encode(next), ...how, ...expiry], deadline);
     return { value: next, receipt: receiptOf(reply) };
   }
@@ -411,4 +411,11 @@ function quorumWords({ w }: ConditionalOptions): Word[] {
 
 function expiryWords({ ttlMs, expiresMs }: Expiry): Word[] {
   return optionWords({ TTL: ttlMs, PXAT: expiresMs });
+}
+
+function updatedExpiryWords<T>(read: Read<T>, { ttlMs = "keep" }: UpdateOptions): Word[] {
+  return optionWords({
+    TTL: typeof ttlMs === "number" ? ttlMs : undefined,
+    PXAT: ttlMs === "keep" ? lastExpiryMs(read) : undefined,
+  });
 }

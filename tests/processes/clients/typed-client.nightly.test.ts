@@ -151,6 +151,13 @@ describe("with three members", () => {
     expect(await store.get("both")).toMatchObject({ kind: "absent" });
   });
 
+  test("an update keeps a TTL that another client has set since its read", async () => {
+    const [store, other] = [await open(), await cluster.connected(2)];
+    await store.put("session", "a", { expiresMs: 3e12 });
+    await store.update("session", async () => (await other.pexpireat("session", 4e12), "b"));
+    expect(await store.get("session")).toMatchObject({ value: "b", expiresMs: 4e12 });
+  });
+
   test("concurrent updates of several clients count exactly", async () => {
     const stores = await Promise.all(numbers(3).map(async () => (await open()).as(json<number>())));
     const updates = stores.flatMap((store) => numbers(12).map(() => store.update("count", (n = 0) => n + 1)));

@@ -25,6 +25,7 @@ export type KvOption =
   | "durability"
   | "ttl"
   | "pxat"
+  | "keepttl"
   | "type"
   | "fallbacks"
   | "timeout"
@@ -48,6 +49,8 @@ export interface KvOptions {
   fallbacks: FallbackUse;
   /** Expiry as Unix time in ms; 0 for no expiry. */
   expiryMs: number;
+  /** Whether the write keeps the TTL that the key has when the write is decided. */
+  keepsTtl: boolean;
   type: ValueType;
   timeoutMs: number;
   repair: ReadRepair;
@@ -58,7 +61,7 @@ export interface KvOptions {
 }
 
 /** Options that take no value. */
-const ALONE: readonly KvOption[] = ["serial", "ifabsent", "ifpresent"];
+const ALONE: readonly KvOption[] = ["serial", "keepttl", "ifabsent", "ifpresent"];
 const CONDITIONS: Readonly<Partial<Record<KvOption, ConditionKind>>> = {
   ifcontext: "context",
   ifabsent: "absent",
@@ -67,6 +70,7 @@ const CONDITIONS: Readonly<Partial<Record<KvOption, ConditionKind>>> = {
 };
 /** Options that cannot be combined with a conditional write or a serial read. */
 const PLAIN: readonly KvOption[] = ["r", "context", "durability", "fallbacks", "repair"];
+const NOT_WITH_KEEPTTL: readonly KvOption[] = ["ttl", "pxat", "type"];
 
 const ECHO_CHARS_MAX = 64;
 type Choice = "durability" | "fallbacks" | "repair" | "type";
@@ -94,6 +98,7 @@ export function parseKvOptions(
     durability: defaults.durability,
     fallbacks: defaults.fallbacks,
     expiryMs: 0,
+    keepsTtl: false,
     type: "string",
     timeoutMs: defaults.timeoutMs,
     repair: "after",
@@ -128,6 +133,8 @@ function mixed({ serial }: KvOptions, seen: ReadonlySet<KvOption>): string {
   if (seen.has("ttl") && seen.has("pxat")) return "ERR TTL cannot be combined with PXAT";
   const conditions = [...seen].filter((option) => CONDITIONS[option] !== undefined);
   if (conditions.length > 1) return `ERR a write can have only one condition, but got ${namesOf(conditions)}`;
+  if (seen.has("keepttl") && (conditions.length === 0 || NOT_WITH_KEEPTTL.some((option) => seen.has(option))))
+    return `ERR KEEPTTL requires a condition, and cannot be combined with ${namesOf(NOT_WITH_KEEPTTL)}`;
   const plain = PLAIN.find((option) => seen.has(option));
   if (plain === undefined || (conditions.length === 0 && !serial)) return "";
   const decided = conditions[0] ?? "serial";
@@ -155,7 +162,9 @@ function readOption(
     case "pxat":
       options.expiryMs = wholeNumber(value, 1, Number.MAX_SAFE_INTEGER);
       return Number.isNaN(options.expiryMs) ? "ERR PXAT must be a positive Unix time in ms" : "";
-
+    case "keepttl":
+      options.keepsTtl = true;
+      return "";
     case "timeout":
       return readTimeout(member, options, value);
     case "serial":

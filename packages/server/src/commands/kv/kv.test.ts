@@ -141,7 +141,7 @@ test("invalid options are rejected before any request is sent", async () => {
     [`kv.put k v ttl ${ttlMsMax + 1}`, `ERR TTL must be between 1 and ${ttlMsMax} milliseconds (ttlMsMax)`],
     [
       "kv.put k v ifnothing",
-      "ERR unknown option 'ifnothing'; expected one of CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, PXAT, IFABSENT, IFPRESENT, TYPE",
+      "ERR unknown option 'ifnothing'; expected one of CONTEXT, W, DURABILITY, FALLBACKS, TIMEOUT, IFCONTEXT, IFVALUE, TTL, PXAT, IFABSENT, IFPRESENT, TYPE, KEEPTTL",
     ],
     [
       "kv.del k ttl 1",
@@ -149,6 +149,11 @@ test("invalid options are rejected before any request is sent", async () => {
     ],
     ["kv.put k v ifabsent ifpresent", "ERR a write can have only one condition, but got IFABSENT, IFPRESENT"],
     ["kv.put k v ifabsent ifabsent", "ERR option IFABSENT is given twice"],
+    ["kv.put k v keepttl", "ERR KEEPTTL requires a condition, and cannot be combined with TTL, PXAT, TYPE"],
+    [
+      "kv.put k v ifpresent keepttl ttl 1",
+      "ERR KEEPTTL requires a condition, and cannot be combined with TTL, PXAT, TYPE",
+    ],
     ["kv.put k v ifvalue", "ERR option IFVALUE needs a value"],
     [
       "kv.put k v durability os ifabsent",

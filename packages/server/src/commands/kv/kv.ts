@@ -15,6 +15,7 @@ import {
   POLICIES,
 } from "@kvorum/core";
 import { collectionRefusal } from "../../programs/commands/stored-form.ts";
+import { decodeAnswer, encodeProgram } from "../../programs/program.ts";
 import { argument } from "../../protocol/arguments.ts";
 import { command, type Command } from "../session/command.ts";
 import type { ReplySlot } from "../session/reply-slot.ts";
@@ -40,8 +41,18 @@ const WRITE_OPTIONS: readonly KvOption[] = [
   "ifvalue",
 ];
 const DELETE_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ifpresent"];
-const PUT_OPTIONS: readonly KvOption[] = [...WRITE_OPTIONS, "ttl", "pxat", "ifabsent", "ifpresent", "type"];
+const PUT_OPTIONS: readonly KvOption[] = [
+  ...WRITE_OPTIONS,
+  "ttl",
+  "pxat",
+  "ifabsent",
+  "ifpresent",
+  "type",
+  "keepttl",
+];
 const EXPLAIN_OPTIONS: readonly KvOption[] = ["timeout"];
+const SET = Buffer.from("set");
+const KEEPTTL = Buffer.from("keepttl");
 
 export const KV_COMMANDS: readonly Command[] = [
   command({
@@ -186,19 +197,32 @@ function writeIf(
   options: KvOptions,
   reply: (slot: ReplySlot, result: Written) => void,
 ): void {
-  const call = fillConditional(slot.conditionalCall, session, argument(args, 1));
+  const key = argument(args, 1);
+  const call = fillConditional(slot.conditionalCall, session, key);
   call.condition = options.condition;
   call.operand = options.operand;
-  call.change = slot.putCall.kind === "delete" ? "delete" : "put";
-  call.value = slot.putCall.value;
-  call.type = slot.putCall.type;
-  call.expiryMs = options.expiryMs;
+  if (options.keepsTtl) {
+    // Only the proposer knows the current TTL, because a TTL update changes neither the value nor its context.
+    call.change = "apply";
+    call.value = encodeProgram({
+      protocol: 2,
+      caller: null,
+      commands: [[SET, key, slot.putCall.value, KEEPTTL]],
+    });
+  } else {
+    call.change = slot.putCall.kind === "delete" ? "delete" : "put";
+    call.value = slot.putCall.value;
+    call.type = slot.putCall.type;
+    call.expiryMs = options.expiryMs;
+  }
   call.want = "record";
   call.w = options.w;
   call.wantReceipt = true;
   call.timeoutMs = options.timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {
-    if (result.code === "OK") reply(asked, result);
+    const answer = options.keepsTtl && result.code === "OK" ? decodeAnswer(result.bytes, 1) : null;
+    if (typeof answer?.replies === "string") asked.error(answer.replies);
+    else if (result.code === "OK") reply(asked, result);
     else asked.error(`CONDITION the condition was not met; nothing was written; ${found(result)}`);
   });
 }
