@@ -141,7 +141,7 @@ monitoring:
 backup:
   # The destination: s3://BUCKET/PREFIX, or a directory under /backup. Leave empty to disable backups.
   to: ""
-  # A Secret whose `backup.key` is from `kvorum backup key`. Without it, the archive is not encrypted or authenticated.
+  # A Secret whose `backup.key` is from `kvorum backup key`. A new archive requires it.
   keySecret: ""
   # An existing PersistentVolumeClaim to mount at /backup.
   claim: ""

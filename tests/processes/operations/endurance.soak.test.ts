@@ -180,7 +180,8 @@ test("a member's resources level off under a steady load", { timeout }, async ()
     "default:merge",
   );
   await site.run("namespace create locks --policy strong --database 1");
-  site.begin("backup run --to archive --workers 2");
+  await site.run("backup key backup.key");
+  site.begin("backup run --to archive --identity backup.key --workers 2");
   const applications = await Promise.all([1, 4, 7].map((member) => applicationAt(site, member)));
   const measured = await site.retryingClient(1);
   await fillMetadataCache(measured);

@@ -18,7 +18,8 @@ test("long-running commands name certificate and login errors, and resume when t
     site.begin(
       `${command} --server 127.0.0.1:${site.base + 1} --ca ca.pem --user keeper --password-file password`,
     );
-  const backup = begin(RUN);
+  await site.run("backup key backup.key");
+  const backup = begin(`${RUN} --identity backup.key`);
   const feed = begin("feed changes");
   const status = begin("status --watch --json");
   const allSay = (text: string) => Promise.all([backup, feed, status].map((each) => each.says(text)));

@@ -35,6 +35,7 @@ import {
   timeOfSnapshot,
 } from "@kvorum/backup";
 import { durationText } from "@kvorum/server/findings/units";
+import { currentAccess } from "../client/access.ts";
 import { askAdmin } from "../client/ask.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { awaited, promised } from "../client/tasks.ts";
@@ -87,7 +88,9 @@ export async function runBackup(link: RegionLink, options: RunOptions, terminal:
   const { cluster } = await link.topology();
   const keys = await readKeyFile(options.identity);
   const { clusterId, region } = link.cluster;
-  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys, options);
+  const { credentials, tls } = currentAccess();
+  const needsKey = credentials !== null || tls?.cert !== undefined;
+  const archive = await prepareArchive(blobs, { cluster, clusterId }, keys, { ...options, needsKey });
   const { id, workers: count } = archive.manifest;
   const reader = BACKUP_PREFIX + id;
   const jobOf = (worker: Share) => ({
