@@ -327,10 +327,10 @@ describe("settings are accepted only within their ranges", () => {
     ]);
     expect(errors(`${valid}allowFlush: sometimes\n`)[0]).toContain("allowFlush: ");
     expect(
-      [parse(valid), parse(`${valid}compressRegionTraffic: false\n`)].map(
+      [parse(valid), parse(`${valid}compressRegionTraffic: true\n`)].map(
         (each) => each.compressRegionTraffic,
       ),
-    ).toEqual([true, false]);
+    ).toEqual([false, true]);
   });
 
   test("slow requests", () => {

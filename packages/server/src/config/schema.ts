@@ -182,7 +182,12 @@ export const configSchema = z.strictObject({
     .describe(
       "Enable or disable `FLUSHALL` and `FLUSHDB` everywhere. If unset, [only caches can be flushed](commands.md#flushall).",
     ),
-  compressRegionTraffic: z.boolean().default(true).describe("Compress replication traffic between regions."),
+  compressRegionTraffic: z
+    .boolean()
+    .default(false)
+    .describe(
+      "Compress replication traffic between regions, which [can leak values](../concepts/security.md#threat-model).",
+    ),
   insecure: z
     .boolean()
     .default(false)
