@@ -3,7 +3,7 @@
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { runChecks } from "./lib/release-checks.mjs";
+import { PROGRESS, runChecks } from "./lib/release-checks.mjs";
 
 /** The source of the version. */
 const SOURCE = "packages/server/src/process/release.ts";
@@ -24,6 +24,20 @@ function git(...words) {
   return execFileSync("git", words, { encoding: "utf8" }).trim();
 }
 
+/** Runs a Git command on all files except the results of the checks. @param {string[]} words */
+function gitWithoutProgress(...words) {
+  return git(...words, "--", ".", `:!${PROGRESS}`);
+}
+
+function isClean() {
+  return gitWithoutProgress("status", "--porcelain") === "";
+}
+
+/** The commit that is being released. Later commits may only have added results. */
+function checkedCommit() {
+  return gitWithoutProgress("log", "-1", "--format=%H");
+}
+
 /** @param {string} version */
 function fixturesOf(version) {
   return `tests/releases/${version}`;
@@ -37,7 +51,7 @@ function obstacleTo(version) {
   // The history counts too, so that deleting the fixtures does not allow a second freeze.
   if (existsSync(fixturesOf(version)) || git("log", "--all", "-1", "--", fixturesOf(version)) !== "")
     return `${version} is already frozen; choose the next version`;
-  if (git("status", "--porcelain") !== "") return "there are uncommitted changes; commit or discard them";
+  if (!isClean()) return "there are uncommitted changes; commit or discard them";
   if (!readFileSync(CHANGELOG, "utf8").includes(UNRELEASED))
     return `${CHANGELOG} has no section "## Unreleased"; describe the release there`;
   return null;
@@ -69,10 +83,9 @@ function writeResults(text) {
 
 /** Exits unless the current commit passes all checks. Returns their results in Markdown. */
 async function check() {
-  const commit = git("rev-parse", "HEAD");
-  const isUnchanged = () => git("rev-parse", "HEAD") === commit && git("status", "--porcelain") === "";
+  const commit = checkedCommit();
   try {
-    const table = await runChecks(commit, git("rev-parse", "--git-path", `release/${commit}`), isUnchanged);
+    const table = await runChecks(commit, () => checkedCommit() === commit && isClean());
     return `All checks passed on commit ${commit.slice(0, 8)}.\n\n<!-- prettier-ignore -->\n${table}`;
   } catch (error) {
     console.error(`release: ${messageOf(error)}; nothing was released. To continue, repeat the command.`);
@@ -95,6 +108,7 @@ function prepare(version, results) {
   const record = ["scripts/test.mjs", "--only", "tests/releases/disk.process"];
   run("freezing the formats", record, { KVORUM_RECORD_RELEASE: "1" });
   run("packaging", ["scripts/package.mjs"]);
+  rmSync(PROGRESS);
 }
 
 process.chdir(fileURLToPath(new URL("..", import.meta.url)));

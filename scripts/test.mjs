@@ -163,7 +163,7 @@ try {
   console.log(error);
   counts.failed += 1;
 }
-if (counts.skipped > 0) console.log(`${counts.skipped} skipped`);
 console.log(`took ${((Date.now() - startedMs) / 60_000).toFixed(1)} minutes`);
-console.log(`${counts.passed} passed, ${counts.failed} failed`);
+const skipped = counts.skipped > 0 ? `, ${counts.skipped} skipped` : "";
+console.log(`${counts.passed} passed, ${counts.failed} failed${skipped}`);
 process.exitCode = counts.failed === 0 ? 0 : 1;

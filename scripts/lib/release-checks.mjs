@@ -1,12 +1,14 @@
-// The checks of a release. Each one that has passed leaves its result in the Git directory, under the hash of
-// the commit, so that an interrupted release continues, and no result counts for another commit.
+// The checks of a release. Their results are saved with the hash of the commit, so that an interrupted
+// release continues, and no result counts for another commit.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { stripVTControlCharacters } from "node:util";
 import { NIGHTLY_PARTS } from "./nightly-parts.mjs";
+
+/** The results so far. This file may be committed, so that another machine can continue the checks. */
+export const PROGRESS = "release-checks.json";
 
 /** The arguments of npm for each check, by its name. The short ones come first. @param {string} commit */
 function checksOf(commit) {
@@ -39,24 +41,31 @@ async function summaryOf(words) {
   return summary;
 }
 
+/** The summary of each check that has passed on `commit`, by its arguments. @param {string} commit */
+function savedResults(commit) {
+  /** @type {unknown} */
+  const parsed = existsSync(PROGRESS) ? JSON.parse(readFileSync(PROGRESS, "utf8")) : {};
+  const saved = /** @type {{ commit?: string, results?: Record<string, string> }} */ (parsed);
+  return (saved.commit === commit ? saved.results : undefined) ?? {};
+}
+
 /**
  * Runs the checks that `commit` has not passed yet, and returns the table of all results in Markdown.
  * @param {string} commit
- * @param {string} folder
  * @param {() => boolean} isUnchanged Whether the working tree still is that commit.
  */
-export async function runChecks(commit, folder, isUnchanged) {
-  mkdirSync(folder, { recursive: true });
+export async function runChecks(commit, isUnchanged) {
+  const results = savedResults(commit);
   const rows = ["| Check | Command | Result |", "| --- | --- | --- |"];
   for (const [name, words] of checksOf(commit)) {
-    const result = join(folder, encodeURIComponent(words));
-    console.log(`release: ${name} ${existsSync(result) ? "has passed already" : "is running"}`);
-    if (!existsSync(result)) {
-      writeFileSync(`${result}.new`, await summaryOf(words));
+    let result = results[words];
+    console.log(`release: ${name} ${result === undefined ? "is running" : "has passed already"}`);
+    if (result === undefined) {
+      result = results[words] = await summaryOf(words);
       if (!isUnchanged()) throw new Error(`the working tree changed during "npm ${words}"`);
-      renameSync(`${result}.new`, result);
+      writeFileSync(PROGRESS, `${JSON.stringify({ commit, results }, null, 2)}\n`);
     }
-    rows.push(`| ${name} | \`npm ${words}\` | ${readFileSync(result, "utf8").replaceAll("|", "\\|")} |`);
+    rows.push(`| ${name} | \`npm ${words}\` | ${result.replaceAll("|", "\\|")} |`);
   }
   return rows.join("\n");
 }

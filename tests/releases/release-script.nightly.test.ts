@@ -34,20 +34,25 @@ test("a release is prepared completely or not at all, and only once", async () =
   const runsOf = async (words: string) => Number(await shell(`grep -c -e "${words}" checks.log || true`));
   writeFileSync(join(cwd, "failendurance.log"), "");
   await expect(release()).rejects.toThrow('"npm run soak -- endurance" failed; nothing was released');
+  // A commit of nothing but the results lets another clone continue.
+  await commit();
   await expect(release()).rejects.toThrow("nothing was released");
   expect([await runsOf("--gate"), await runsOf("endurance")]).toEqual([1, 2]);
   await shell("rm failendurance.log && touch another-commit");
   await commit();
+  const checked = await shell("git rev-parse HEAD");
   const unlisted = join(cwd, "node_modules/leven/unlisted.node");
   writeFileSync(unlisted, "");
   await expect(release()).rejects.toThrow(/leven \S+ has a binary.*all changes were undone/s);
-  expect(await shell("git status --porcelain")).toBe("");
+  expect(await shell("git status --porcelain")).toBe(" M release-checks.json\n");
+  await commit();
   rmSync(unlisted);
 
   const printed = await release();
   expect([await runsOf("--gate"), await runsOf("endurance")]).toEqual([2, 3]);
   const results = readFileSync(join(cwd, "docs/concepts/reliability.md"), "utf8");
-  expect(results).toContain(`passed on commit ${(await shell("git rev-parse HEAD")).slice(0, 8)}`);
+  expect(results).toContain(`passed on commit ${checked.slice(0, 8)}`);
+  expect(existsSync(join(cwd, "release-checks.json"))).toBe(false);
   expect(results).toContain("| Gate | `npm test -- --gate` | ran --gate |");
   expect(existsSync(join(cwd, `client/kvorum-client-${VERSION}.tgz`))).toBe(true);
   expect(JSON.parse(await shell(`tar -xzOf kvorum-${VERSION}.tgz package/sbom.cdx.json`))).toMatchObject({
