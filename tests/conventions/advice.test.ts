@@ -1,7 +1,7 @@
 /**
  * No message may advise discarding data unless a check has shown that other members hold it
- * (design/operations.md#advice). The first test finds all such texts in the product, and the second checks
- * the module that may produce them.
+ * (`core/src/membership/moves/advice.ts`). The first test finds all such texts in the product, and the second
+ * checks the module that may produce them.
  */
 import { DEFAULT_LIMITS, type Topology, formTopology, fromAll } from "@kvorum/core";
 import { topologyOf } from "@kvorum/core/testing";

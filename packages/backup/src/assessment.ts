@@ -1,4 +1,4 @@
-/** Derives a backup's report from the gaps of the archive (design/backup.md#restorable-periods). */
+/** Derives a backup's report from the gaps of the archive (`restorable.ts`). */
 import { ALL_NAMESPACES, NEVER, NO_GAP, assert } from "@kvorum/core/for-backup";
 import { type BackupStream, type ChunkHeader, streamName } from "./archive.ts";
 import type { BackupCatalog } from "./catalog.ts";

@@ -1,6 +1,26 @@
 /**
  * Decides whether an archive has followed this cluster, or another one with the same cluster ID: its
- * original, or a copy of it (design/backup.md#copies).
+ * original, or a copy of it.
+ *
+ * If both wrote to one archive, a restore would merge their writes. A backup therefore asks the members about
+ * their journals before it writes, and again whenever a journal has an unexpected ID.
+ *
+ * If one member still has the journal that the archive has read, the archive is this cluster's. Otherwise, it
+ * is refused if half of the members show one of these signs. Members that have joined since, and show none,
+ * do not count.
+ *
+ * - The archive has read another journal of the member since its present one began. A member has only one
+ *   journal at a time.
+ * - The archive has read the member's former journal beyond its end, so another process went on writing that
+ *   journal.
+ * - The archive has seen the member leave. A member never returns.
+ * - After the stream began, the member started from copied files, away from all its peers, and with new
+ *   credentials. A cluster that moves keeps its credentials.
+ *
+ * The first three signs appear only if the original's backup has run since the copy was made. The last one
+ * also stops a copy whose backup comes first, or covers another region. Without any sign, a copy cannot be
+ * told from a cluster that has moved. It then takes the archive over, and the first sign stops the original's
+ * backup, so the two are still not mixed.
  */
 import {
   type JournalOrigin,

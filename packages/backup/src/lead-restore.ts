@@ -2,6 +2,12 @@
  * Leads the workers of a restore on one machine (design/backup.md#workers). All of them follow the same
  * catalog and the same instant. No key is written until every worker, on every machine, has checked its part
  * of the target.
+ *
+ * A worker that saw only its own stream would take the end of that stream for the end of the archive, even if
+ * its backup worker had died hours earlier. So the workers only list the streams. The parent assesses all
+ * slots together, names the backup workers whose data is missing, and gives every worker the same catalog. It
+ * also decides whether the target is new, because a worker whose slots are empty cannot tell that from a
+ * client having deleted its keys.
  */
 import { type Task, allOrFirstFailure } from "@kvorum/core/for-backup";
 import type { Machines } from "./machines.ts";

@@ -1,7 +1,10 @@
 /**
- * Lists an archive in memory that does not grow with the number of its objects (design/backup.md#listing). A
- * petabyte has hundreds of millions of them, so only a summary of each folder is kept. A reader that needs
- * the names lists that folder again.
+ * Lists an archive in memory that does not grow with the number of its objects. A petabyte has hundreds of
+ * millions of them, so only a summary of each folder is kept. A reader that needs the names lists that folder
+ * again.
+ *
+ * A large listing takes minutes, during which the backup goes on. The last folders of all logs are therefore
+ * listed again at its end. Otherwise, the streams that were listed first would seem to have stopped.
  */
 import { type Task, TaskError } from "@kvorum/core/for-backup";
 import {

@@ -2,6 +2,13 @@
  * Keeps the machines of one restore in step, through notes in the target cluster (design/backup.md#workers).
  * Every second, each machine announces its stage and the *attempt* that it takes part in: one run of the
  * command on every machine. Notes of other attempts do not count, because their keys may have been deleted.
+ *
+ * The machines wait for each other until all have checked their slots, until the first has created the
+ * namespaces, and until all have finished. Exit code 0 on any machine thus covers all slots. An attempt is
+ * identified by the sum of a random number from each machine's process. When one machine starts again, the
+ * others therefore exit with 6: the operator may have emptied the target in between, including the slots that
+ * they had finished. The note's name includes the instant and the options, and `--at latest` is refused,
+ * because machines that list the archive at different times would find different ends.
  */
 import {
   type Share,

@@ -1,4 +1,11 @@
-/** Combines what an archive's streams say about when each namespace existed, and with which settings. */
+/**
+ * Combines what an archive's streams say about when each namespace existed, and with which settings.
+ *
+ * Records name their namespace by its ID, which is never reused, whereas operators choose by name. A name is
+ * therefore resolved at the restore point, and a deleted namespace stays listed for the retention period, and
+ * for as long as an older snapshot is kept. An undo only writes keys, so it reports each namespace that has
+ * been deleted since its period began.
+ */
 import {
   type FollowedNamespace,
   NEVER,

@@ -1,4 +1,12 @@
-/** Finds the periods in which an archive lacks some region's writes (design/backup.md#other-regions). */
+/**
+ * Finds the periods in which an archive lacks some region's writes (design/backup.md#other-regions).
+ *
+ * A region that is cut off cannot tell whether it has been declared lost, so it is not enough that no other
+ * region could write when it last heard from them. The archive is complete only while its regions are in
+ * contact with a majority. Only the latest contact matters, because a region that answers again has not taken
+ * over. A majority does not wait for the rest, or every outage of one region would stop the backup of a
+ * `strong` namespace. If an operator forces a minority to take over, only a backup on that side can show it.
+ */
 import { NEVER, NORMAL_LAG_MS, type NamespaceId, regionsToConfirm } from "@kvorum/core/for-backup";
 import type { BackupCatalog, StreamContents } from "./catalog.ts";
 import { type Layout, confirmationOf } from "./history.ts";

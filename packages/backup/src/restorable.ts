@@ -1,8 +1,15 @@
 /**
- * The one calculation of what an archive can restore (design/backup.md#restorable-periods). A restore exits
- * with 0 exactly if its instant lies in none of the gaps that `gapsOf` returns. `kvorum backup verify` lists
- * the periods between them, and each backup process reports the latest period and gap to the members, for
- * their status and metrics.
+ * The one calculation of what an archive can restore. A restore exits with 0 exactly if its instant lies in
+ * none of the gaps that `gapsOf` returns. `kvorum backup verify` lists the periods between them, and each
+ * backup process reports the latest period and gap to the members, for their status and metrics.
+ *
+ * Separate calculations would drift apart, and an operator would learn of the difference only during a
+ * restore.
+ *
+ * A further stream never causes a gap. Every stream records the confirmations of all other regions, whether
+ * or not they have a backup. A region whose stream is incomplete, because it is new, has stopped, or has lost
+ * entries, thus counts as a region without one. Only when a region is cut off does the archive need its
+ * stream, and the other processes then list the archive after each chunk to follow that stream's progress.
  */
 import {
   type FollowedNamespace,

@@ -1,7 +1,10 @@
 /**
  * A restore test verifies a backup against the cluster: it reads some keys from a majority of their replicas,
  * restores the same keys in memory, and compares. Keys that change meanwhile are left out. It reads a limited
- * amount, however large the cluster is (design/backup.md#restore-tests).
+ * amount, however large the cluster is.
+ *
+ * The expected values come from the cluster alone. The archive may be ahead of them, because a journal can
+ * have a write that no majority has yet.
  */
 import {
   type Bytes,

@@ -1,6 +1,15 @@
 /**
- * How much history an archive keeps (design/backup.md#retention). Every chunk header carries the setting, and
- * all backup processes follow the one with the highest version.
+ * How much history an archive keeps. Every chunk header carries the setting, and all backup processes follow
+ * the one with the highest version.
+ *
+ * The retention period belongs to the archive, because otherwise any process with a shorter one would delete
+ * the history that another was told to keep. In the headers, the setting needs no object that could expire,
+ * and can be shortened while the archive is full. A process adopts the highest version in its listing before
+ * it prunes.
+ *
+ * Age is not taken from the cluster's clock alone, because one member that starts with a wrong date moves
+ * both its wall clock and its hybrid clock. The period is counted back from a *retention clock*, which
+ * follows the cluster's time at no more than twice the speed of the process's monotonic clock.
  */
 import { fields, u32, u64 } from "@kvorum/core/for-backup";
 

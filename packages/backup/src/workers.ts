@@ -1,4 +1,11 @@
-/** Divides the slots among the workers of a backup, restore or verification (design/backup.md#workers). */
+/**
+ * Divides the slots among the workers of a backup, restore or verification (design/backup.md#workers).
+ *
+ * A backup worker that dies is restarted, and resumes from its last chunk. Each worker reports its latest
+ * restorable period, and a member shows the latest instant that has been in all of them, because the end of
+ * the slowest worker may lie in a gap of another. Likewise, the gap in `status` is made of each worker's
+ * latest one.
+ */
 import { type Share, type SlotRange, assert } from "@kvorum/core/for-backup";
 import { shardsIn, slotsOfShard } from "./archive.ts";
 

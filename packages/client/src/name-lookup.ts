@@ -2,6 +2,14 @@
  * Resolves host names for members, the `kvorum` command and this client (design/topology.md#addresses). Each
  * connection asks DNS again, but uses the last known address if the answer is late or an error. Not part of
  * the published interface.
+ *
+ * One dead name server delays every lookup by as long as a dial may take, so waiting for it would keep
+ * members apart forever. An outdated address costs only a failed dial, because the handshake checks who
+ * answers.
+ *
+ * If a name has several addresses, each gets one second to accept the connection. With the 250 ms that
+ * Node.js allows, a connection to a distant region would abandon the working IPv4 address for an IPv6 address
+ * that has no route.
  */
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";

@@ -1,4 +1,4 @@
-/** `KV.PUT … KEEPTTL` keeps the TTL that a key has when the write is decided, and not the one that was read. */
+/** `KV.PUT … KEEPTTL` keeps the TTL that a key has when the write is decided, not the one that was read. */
 import { describe, expect, test } from "vitest";
 import { VirtualCluster } from "../../fixtures/virtual-cluster.fixture.ts";
 

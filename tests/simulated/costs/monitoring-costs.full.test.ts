@@ -1,6 +1,6 @@
 /**
  * Tests that what monitoring collects from a member does not grow with the cluster
- * (design/operations.md#status-of-a-large-cluster).
+ * (`server/src/observability/listed-peers.ts`).
  */
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import { expect, test } from "vitest";

@@ -1,6 +1,6 @@
 /**
  * Compares what `availabilityIn` predicts with the replies of generated clusters
- * (design/operations.md#which-requests-work).
+ * (`core/src/cluster/topology/availability.ts`).
  */
 import * as core from "@kvorum/core";
 import { IS_NIGHTLY } from "@kvorum/testkit";

@@ -1,6 +1,9 @@
 /**
  * Compresses the bodies of archive objects with Brotli. At its second-fastest level, it compresses as well as
  * deflate, and is twice as fast on JSON and ten times on values that are already compressed.
+ *
+ * Bodies from before protocol version 23 are deflated, and their first byte tells the two apart, so an
+ * archive can have both.
  */
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants, inflateRaw } from "node:zlib";

@@ -1,4 +1,10 @@
-/** Asks before a command destroys or overwrites data (design/operations.md#confirmations). */
+/**
+ * Asks before a command destroys or overwrites data.
+ *
+ * The command's preview must say what would be lost and whether a backup could undo it. The name of the
+ * cluster is added, because the same command line can reach another one tomorrow. The answer is a flag and
+ * not a prompt, so that a script and a person take the same path.
+ */
 import type { Command } from "commander";
 import { refusal } from "../shell/failure.ts";
 import { clusterAt } from "./previews.ts";

@@ -78,8 +78,8 @@ export function addStatus(program: Command, terminal: Terminal, done: (code: Exi
 
 /**
  * Asks every member directly. The console's overview is gathered by one member over its peer links, so it
- * cannot tell a member that is down from one that is cut off (design/operations.md#console). Both are judged
- * by `findingsOf`.
+ * cannot tell a member that is down from one that is cut off (`server/src/overview/overviews.ts`). Both are
+ * judged by `findingsOf`.
  */
 async function poll({ servers }: StatusOptions): Promise<StatusSnapshot> {
   const seen = await observe(servers);

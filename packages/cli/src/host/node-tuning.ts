@@ -10,8 +10,9 @@ const SEMI_SPACE = "--max-semi-space-size=32";
 const NAMES_SEMI_SPACE = /--max[-_]semi[-_]space[-_]size/;
 /**
  * V8's memory reducer collects the heap of an idle process. No request is in flight then, so the collection
- * frees the hidden classes of all request objects, and discards the optimized code that refers to them
- * (design/operations.md#warm-up). `NODE_OPTIONS` does not accept this flag.
+ * frees the hidden classes of all request objects, and discards the optimized code that refers to them. After
+ * two idle minutes, requests then cost up to six times the CPU, as a standby region's would at the moment of
+ * a failover. `NODE_OPTIONS` does not accept this flag.
  */
 const NO_MEMORY_REDUCER = "--no-memory-reducer";
 /** A running process cannot remove V8's memory reducer, but can postpone it while the heap is small. */

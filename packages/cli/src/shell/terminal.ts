@@ -1,4 +1,11 @@
-/** A command's environment and output, which is checked here (design/operations.md#output). */
+/**
+ * A command's environment and output, which is checked here.
+ *
+ * A command's output is often the only copy of something: an export, a feed's changes, or a backup key.
+ * Node.js reports success when a full disk takes only part of a write, so kvorum writes to files itself. A
+ * part that was written is removed again, because the next run of a feed would append its first change to
+ * half a line. Every command ends by syncing its output, and a failure replaces the exit code 0.
+ */
 import { closeSync, fstatSync, fsyncSync, ftruncateSync, openSync, readSync, writeSync } from "node:fs";
 import { EXIT, Failure, errorMessageOf } from "./failure.ts";
 

@@ -1,7 +1,17 @@
 /**
  * What a step of the tour can do: run commands against the cluster, print them with their replies, and check
  * claims. A slow machine only makes these take longer, because a temporary refusal is retried and a claim
- * about background work is awaited (design/operations.md#tour).
+ * about background work is awaited.
+ *
+ * The tour runs its members with the supervisor of `kvorum dev`, and injects faults with that command. No
+ * mechanism is turned off or sped up for it. Hints, read repair, and anti-entropy would therefore race to
+ * repair the same key, and a claim about one of them would depend on timing. So the tour cuts links until
+ * only one of them can act.
+ *
+ * The tour waits for background work until two minutes have passed without a result. It never repeats `SET
+ * NX` after an unknown outcome, and then reports that it could not check the claim. The client that runs
+ * during the join repeats nothing. Its failed requests are only counted, because an overloaded machine can
+ * cause them, but a lost write ends the tour.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { OUTCOMES } from "@kvorum/core/for-clients";

@@ -1,6 +1,10 @@
 /**
  * Compares keys in Redis with those in a namespace, and repairs the differences. An import copies, follows
  * and verifies with this one operation (design/backup.md#imports).
+ *
+ * The import separately checks what a comparison cannot show: that no slot has moved, that a replica has
+ * caught up with its master, and that the clocks agree. A repair replaces only values that the import itself
+ * has written, so that it does not overwrite clients that have already switched.
  */
 import { Omissions } from "@kvorum/backup";
 import { assert } from "@kvorum/core";

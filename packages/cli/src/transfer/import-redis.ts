@@ -2,6 +2,10 @@
  * `kvorum import redis://…`: counts the unsupported keys, copies the others, and with `--follow` copies each
  * changed key again. The result relies on none of these steps: it comes from a final comparison of both
  * sides, which `--compare` runs alone (design/backup.md#imports).
+ *
+ * An import that has crashed resumes without asking. After a cutover, that would bring back the keys that
+ * clients have deleted since. So the first Ctrl-C withdraws the right to resume, before any other step can
+ * fail or be skipped. Only an import that ends by telling the user not to cut over restores it.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Omissions } from "@kvorum/backup";

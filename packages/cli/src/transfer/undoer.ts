@@ -1,10 +1,14 @@
 /**
- * Writes the earlier values of keys back to a live cluster, without overwriting what clients write meanwhile
- * (design/backup.md#undo).
+ * Writes the earlier values of keys back to a live cluster, without overwriting what clients write meanwhile.
  *
  * A conditional write guards against such writes, but would make a plain key global. So a plain key is
  * written with the context that was read, and is then read again. If a client's write has raced with the
  * undo, the undo gives way to it.
+ *
+ * Conditional writes are used under `strong` and `merge`, for a delete, and for a key that is or was global.
+ * Under `siblings`, a write that has raced is a sibling or a tombstone, and the undo deletes its own
+ * versions, with a context that names only those. Under `lww`, such a write has lost and is in the ledger, so
+ * the undo writes it back, and checks that write in the same way.
  */
 import {
   type FollowedNamespace,

@@ -4,6 +4,10 @@
  * overwritten first; callers keep an old item that they read by putting it again (see `isOld`). An item costs
  * 32 bytes beyond key and value, where objects would cost 700. After Rumble, Kejriwal, Ousterhout,
  * "Log-structured Memory for DRAM-based Storage" (FAST 2014), without the cleaner.
+ *
+ * Doubling the hash index of a cache would hold the event loop, for 117 ms at four million items. The index
+ * therefore grows to its final size as soon as the cache has a few hundred items. It does not start at that
+ * size, because the simulator creates thousands of caches that stay nearly empty.
  */
 import { assert } from "./assert.ts";
 import type { Bytes } from "./bytes.ts";

@@ -10,6 +10,9 @@
  * A moment has two readings. Its `stamp`, from the hybrid clock, decides whether periods overlap. Its `ms` is
  * the time that users see, and is kept as the member reported it: only a `ClockTimeline` can tell later
  * whether that clock was wrong.
+ *
+ * A gap is therefore dated only when the archive is read. A time that had been corrected for a wrong step
+ * could not be recovered.
  */
 import { assert } from "../base/assert.ts";
 import type { MemberId } from "../model/member.ts";

@@ -1,5 +1,5 @@
 /**
- * Identifies a member's journal, so that a backup can tell its cluster from a copy (design/backup.md#copies).
+ * Identifies a member's journal, so that a backup can tell its cluster from a copy (`backup/src/copies.ts`).
  * The journal normally has the ID of its data directory. A volume snapshot keeps that ID, so the journal also
  * gets a new one when the member starts at new addresses or with new credentials, as every copy must.
  */

@@ -2,6 +2,14 @@
  * Lets the workers of a backup share one parsing of the journal (design/backup.md#reading-journals). A page
  * is read once for all slots, and cached under the position at which it begins. Synced commit groups never
  * change, so a cached page never becomes wrong.
+ *
+ * Each worker needs only its own slots, but they are scattered over the whole journal. If the member parsed
+ * the journal for each worker, its cost per write would grow with their number.
+ *
+ * - A page that reached the end of the journal counts as the last one for 200 ms, so that not every poll
+ *   reads the file. The reply claims completeness only up to the moment at which that page was read.
+ * - A page is freed once all running workers have passed it, and the cache holds at most 32 MiB. A worker
+ *   that is further behind costs a parsing of its own, but never holds up the others.
  */
 import { assert } from "../base/assert.ts";
 import { ByteReader } from "../base/byte-reader.ts";

@@ -7,6 +7,27 @@
  * - *Moves* yield to the clients of all members, almost down to a standstill.
  * - *Recovery* yields to them too, but keeps `minRecoveryBytesPerSec`: until it ends, one more failure may
  *   lose a quorum.
+ *
+ * The member that copies usually has no clients yet, so each member says in its pings whether its own clients
+ * are slowed down. Only the member that asks for the data paces a move. If its sources slowed down as far,
+ * its requests would time out. In a large cluster, some member is always slow for reasons of its own, so
+ * beyond 16 members, a sixteenth of them must complain, or one of the sources.
+ *
+ * A move starts slowly, at 50 pages per second, and begins its pages one by one. The first complaint arrives
+ * only after half a second, and a faster start would by then have delayed every request of that time. Without
+ * clients, the rate doubles four times a second. The next move starts slowly again, because the last one may
+ * have run at a quieter hour, or only deleted partitions.
+ *
+ * A move speeds up quickly until it finds its limit. Four times a second, its rate grows by 1.6 MiB/s, the
+ * step of repair, but by at most a half and at least a sixteenth. With a constant factor, a move would either
+ * spend most of its time at rates that no client notices, or be far beyond its limit when the first complaint
+ * arrives.
+ *
+ * After a complaint, a move keeps its distance. Each time that it reaches its limit, it delays the requests
+ * of about half a second, and doing so every few seconds would set the p99. So the halved rate grows by
+ * sixteenths, stays at three quarters of the harmful rate until 8 seconds have passed, and takes larger steps
+ * only beyond the harmful rate. A complaint near the floor sets no such limit, because it has another cause,
+ * such as the topology change that begins the move. A recovery follows the same rules above its floor.
  */
 import { assert } from "../base/assert.ts";
 import type { Limits } from "../model/limits.ts";

@@ -6,6 +6,9 @@
  *
  * A coordinator cannot see how long a request has waited in its socket. So the lateness of a frequent timer
  * is tested in the same way.
+ *
+ * Clients count as slowed down if more than one request in a hundred takes longer than 5 ms and 1.5 times the
+ * usual p99. A fixed target would stop the moves of an overloaded cluster, which needs its new member most.
  */
 import { Timer } from "../base/timer-wheel.ts";
 import type { ClientState } from "../model/member.ts";

@@ -1,7 +1,16 @@
 /**
  * Limits the bytes of pages that a member has in flight to and from one other region, so that they leave the
- * link's queue short for requests and heartbeats (design/regions.md#sharing-a-link). TCP alone would fill
- * that queue. As in LEDBAT (RFC 6817), the window grows until pings are delayed, and then halves.
+ * link's queue short for requests and heartbeats. TCP alone would fill that queue. As in LEDBAT (RFC 6817),
+ * the window grows until pings take 40 ms longer than the fastest recent one, and then halves.
+ *
+ * Requests and heartbeats have connections of their own, but share the routers' queues with all pages. At 2
+ * Mbit/s, a single full page delays everything behind it by a second, which is enough to make members suspect
+ * each other.
+ *
+ * New writes come first, and the rest still finishes. New writes do not wait for other pages, which get the
+ * remainder of the window, and always at least one page. A write that a client waits for bypasses the window.
+ * A page that is unanswered while pings are prompt gives up its room, or one dead member would hold up its
+ * whole region until the calls time out.
  */
 import { assert } from "../base/assert.ts";
 import { Timer } from "../base/timer-wheel.ts";

@@ -1,6 +1,22 @@
 /**
  * Keeps background copies out of the *headroom*: the free disk space just above the reserve, which is left
  * for clients' writes (design/storage.md#headroom). The headroom is as large as the reserve.
+ *
+ * The receiver enforces this for every way in which a copy arrives (`admission.ts`): exchanges, streams,
+ * Paxos state, hints, another region's backlog, and the writes that it gets as a learner while it copies.
+ * Senders already retry what is rejected, so a pause needs no state. A read repair looks like a write, so its
+ * sender skips a replica whose heartbeats report low space. Such a member also streams to nobody, because a
+ * checkpoint keeps compactions from freeing files.
+ *
+ * A pause must not block the work that ends it:
+ *
+ * - Tombstones of deleted values, the cluster's own state, and records that are known to add no bytes always
+ *   pass.
+ * - The final repairs of a move, a recovery, and a takeover may use half of the remaining headroom. They are
+ *   usually small, and they free a disk, restore a replica, or let conditional writes continue. The limit is
+ *   needed because a replica may lack any amount.
+ * - Partitions that a member is about to delete get an exchange of their own, since the first rejected record
+ *   ends an exchange.
  */
 import type { Limits } from "../model/limits.ts";
 import type { Events } from "../ports/events.ts";

@@ -1,7 +1,11 @@
 /**
- * Detects a disk that has stopped answering (design/storage.md#stalled-disks). The process of such a member
- * still answers pings, so only the member itself can find out: at every heartbeat it checks whether the
- * storage still waits for the same call as before.
+ * Detects a disk that has stopped answering. The process of such a member still answers pings, so only the
+ * member itself can find out: at every heartbeat it checks whether the storage still waits for the same call
+ * as before.
+ *
+ * After `diskTimeoutMs`, the member reports the stall in its heartbeats and rejects requests with `LOADING`,
+ * and its peers treat it as down. It does not exit, because a process that waits for a disk often cannot
+ * restart, and network disks come back.
  */
 import type { Limits } from "../model/limits.ts";
 import type { Events } from "../ports/events.ts";

@@ -1,11 +1,13 @@
 /**
- * The clock on which the requests of one client connection reach their deadlines
- * (design/requests.md#deadlines). A request is stamped when it is read, and its deadline is that stamp plus
- * its timeout. A write that started later could overwrite what its client has written since.
+ * The clock on which the requests of one client connection reach their deadlines. A request is stamped when
+ * it is read, and its deadline is that stamp plus its timeout. A write that started later could overwrite
+ * what its client has written since.
  *
  * The clock runs only while the connection is stalled, behind a slow request or in a pause of the process. A
  * client that keeps getting replies has not given up, so a bulk load may take much longer than the timeout of
  * its writes.
+ *
+ * After a pause of the process, stamps are backdated, because the request may have waited in the socket.
  */
 
 /** Shorter waits are harmless, because a write may be applied up to a second after its client's deadline. */

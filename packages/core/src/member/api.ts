@@ -89,7 +89,7 @@ export interface MemberApi {
   lateMs(): number;
   /** Whether `member` seems reachable now. For this member's own ID, true unless its disk has stalled. */
   reachable(member: MemberId): boolean;
-  /** Whether `member`, possibly this one, does not accept clients yet (design/operations.md#warm-up). */
+  /** Whether `member`, possibly this one, does not accept clients yet (`server/src/startup/warm-up.ts`). */
   isWarmingUp(member: MemberId): boolean;
   /** Which members clients should use. */
   readonly routing: Pick<

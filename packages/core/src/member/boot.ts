@@ -1,6 +1,12 @@
 /**
  * Creates a member from an opened storage: loads its stored clock state, topology and hash trees, records
  * this start, and gives a new or recovering directory a fresh ID.
+ *
+ * A member that resumed ahead of real time would win conflicts against later writes of other regions. So it
+ * first waits until its wall clock has reached its persisted clock ceiling. That takes up to 3 seconds after
+ * a quick restart, and up to 15 if a fast clock has just been corrected. If the ceiling is even further
+ * ahead, the member distrusts its wall clock and waits 3 seconds. Simulated members wait only with the option
+ * `awaitsCeiling`, so that all other guarantees are also tested without the wait.
  */
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";

@@ -2,6 +2,29 @@
  * Decides which members clients should use (design/requests.md#sick-members). A member that runs but cannot
  * serve is worse than a dead one unless its clients leave, so it turns them away, but only if another member
  * may do better.
+ *
+ * There are three such cases:
+ *
+ * - It is recovering or its disk has stalled, and it reaches a peer.
+ * - It has lacked quorums over steady links for two seconds, and a peer that it reaches is better off. Pings
+ *   carry each member's *impairment*: 0 if it has all quorums, and otherwise 1 plus the number of namespaces
+ *   in which it has none. The least impaired member never turns its clients away by this rule. If replicas
+ *   have really failed, all members lack the same quorums, and keep their clients. A flag would not do,
+ *   because with `n: 2` one bad member leaves every member short of some quorum.
+ * - It has no steady quorum at all, and the silent members of its region would have one among themselves.
+ *   Under `strong`, a quorum in other regions counts, so the last member of a region keeps serving.
+ *
+ * A member that turns its clients away refuses no command that it could run. It acts in three ways:
+ *
+ * - Its slot map names the other members, as their maps do. If it named itself, every refresh that asked it
+ *   would send a client back.
+ * - It closes connections, because some load balancers, such as a Kubernetes Service, only stop sending new
+ *   ones (`dismissals.ts`). The intervals double, so a client with nowhere else to go is rarely disturbed.
+ *   Connections that have sent a `KV` command stay open: they belong to operators, or to clients that choose
+ *   their quorums, or have a namespace that a library would not select again.
+ * - It reports `LOADING` instead of `QUORUM` to redis-py, which has no regular refresh, and silently replaces
+ *   a closed connection. Both errors have a definite outcome. `MOVED` would work for more libraries, but a
+ *   standalone client must never get it.
  */
 import { localMembers } from "../algorithms/ring/regions.ts";
 import { SLOTS } from "../algorithms/ring/slot.ts";

@@ -26,7 +26,7 @@ export const PROTOCOL_SHARED_LEDGER = 21;
 /** The first version in which a proposer can be offered a request (design/regions.md#two-round-trips). */
 export const PROTOCOL_OFFERS = 22;
 
-/** The first version in which a replica is told of records (design/writes-and-reads.md#one-disk-read). */
+/** The first version in which a replica is told of records (`replication/replica/known-records.ts`). */
 export const PROTOCOL_KNOWN_RECORDS = 24;
 
 /** The refusal of a member that runs 1.0.0-rc.2. It follows the member's name. */

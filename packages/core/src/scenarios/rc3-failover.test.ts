@@ -1,6 +1,6 @@
 /**
- * Tests what is left of the failover of 1.0.0-rc.3 (design/upgrades.md#the-failover-of-version-19): the rows
- * that it has stored, and the messages that its members send during a rolling upgrade.
+ * Tests what is left of the failover of 1.0.0-rc.3 (`repair/hints/rc3-failover.ts`): the rows that it has
+ * stored, and the messages that its members send during a rolling upgrade.
  */
 import { expect, test } from "vitest";
 import { type Bytes, EMPTY_BYTES } from "../base/bytes.ts";

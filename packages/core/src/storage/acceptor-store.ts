@@ -2,6 +2,15 @@
  * Stores the Paxos acceptor state of each key. A state changes in memory immediately and is durable when its
  * append completes; callers wait for that before they reply to the proposer. A row that fails its checksum is
  * *corrupt*: its promises are unknown, so the acceptor does not vote on that key until the row is replaced.
+ *
+ * An acceptor row contains the accepted record, so a key would take twice its size on disk. A replica
+ * therefore rewrites the row without its value when it stores the committed record. Both are still in memory
+ * then, and the row joins the record's commit group, so this costs no read and no fsync. A prepare sees the
+ * value until the record is durable, because it would otherwise find the write in neither place.
+ *
+ * The accepted value is dropped only if the member's own committed record includes it. The ballots stay until
+ * the key is purged, because they show that the values at other acceptors are older. A trimmed row therefore
+ * hides those values, and must never reach a member that lacks its record.
  */
 import { assert } from "../base/assert.ts";
 import { ByteCache } from "../base/byte-cache.ts";

@@ -2,6 +2,9 @@
  * Reads the records of one namespace at a cost that does not depend on the other namespaces. A namespace has
  * one run of keys in each slot. The counts in memory say which slots have such a run, so the reader seeks to
  * those and skips the rest (design/storage.md#key-order).
+ *
+ * Without these counts, listing a hundred keys would take 16,384 seeks. A slot is never skipped while its
+ * counts are in doubt: it is not counted yet, is being streamed or written, or has a corrupt record.
  */
 import { type Bytes, EMPTY_BYTES, compareBytes } from "../base/bytes.ts";
 import type { NamespaceId } from "../model/namespace.ts";

@@ -1,4 +1,9 @@
-/** Adds a backup's users to a cluster. Existing users never change, so that nobody is locked out. */
+/**
+ * Adds a backup's users to a cluster. Existing users never change, so that nobody is locked out.
+ *
+ * Imported users are built anew from their rules. Otherwise a document could contain a form that `ACL
+ * SETUSER` never produces, such as an empty list of rules, and that the permission checks misread.
+ */
 import { type Account, newAccount } from "./account.ts";
 import type { CommandCatalog } from "./command-catalog.ts";
 import { areStoredForms } from "./password.ts";

@@ -1,6 +1,9 @@
 /**
  * The cluster's users and the logins at this member. Core keeps the list current (`UserList`). A login lasts
  * only as long as the credential that it was made with (design/access.md#users).
+ *
+ * A copy of the list on disk that cannot be replaced is deleted. After a full disk, a member therefore has no
+ * copy instead of an outdated one, and waits until it can read the stored list.
  */
 import {
   type Bytes,

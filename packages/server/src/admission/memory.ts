@@ -1,4 +1,15 @@
-/** The memory budgets that all clients share (design/requests.md#admission). */
+/**
+ * The memory budgets that all clients share (design/requests.md#admission).
+ *
+ * The budgets are shares of `memoryBytes`. Three rules keep a burst of large values from overrunning them:
+ *
+ * - The input budget is enforced after each read from a socket, because one iteration can read megabytes from
+ *   every connection.
+ * - A read is charged an estimate, because the size of its value is unknown. A connection's first read counts
+ *   as a quarter of the largest value.
+ * - A member that uses two thirds of its memory collects garbage early (`buffer-collector.ts`). No budget
+ *   counts the buffers of finished requests, and V8 would let hundreds of megabytes of them pile up.
+ */
 import type { CloseReason } from "./disconnects.ts";
 
 /**

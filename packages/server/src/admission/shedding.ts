@@ -3,6 +3,18 @@
  * (design/requests.md#load-shedding). A client is _behind_ while its backlog grows, or while it keeps sending
  * although its requests wait for half of their timeout. One that stays behind for the grace period is shed. A
  * batch is not, because its client stops sending.
+ *
+ * A connection is shed only if it also sends reads, which shows that it looks at its replies. A queue behind
+ * one request that hangs does not count as being behind.
+ *
+ * The backlog is counted in requests, because bytes would mislead when small reads turn into large writes.
+ * Once a member sheds one connection, a second of growth is enough for the others, because the connections of
+ * a pool fall behind one after another. If even refusals do not catch up with a connection within its
+ * timeout, the member closes it.
+ *
+ * Shedding begins with three seconds of requests to reject. An event-loop iteration spends at most 50 ms on
+ * that backlog, because the requests that are already running need several iterations to finish, and have
+ * only two seconds left. They are never rejected, since they may have written.
  */
 import type { FairShare, GroupMembership } from "./window.ts";
 

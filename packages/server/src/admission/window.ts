@@ -2,6 +2,9 @@
  * Limits the requests in flight, so that a client with a thousand pipelined requests does not delay the
  * others (design/requests.md#admission). Each connection belongs to a group, whose connections share one
  * window of requests in flight and take turns when it is full.
+ *
+ * On a busy member, the window holds about 25 ms of work. A fixed number of requests would be 50 ms on one
+ * machine and a second on another.
  */
 import type { RespLimits } from "../config/limits.ts";
 

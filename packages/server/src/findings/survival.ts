@@ -1,7 +1,9 @@
 /**
- * Determines the largest failure that each namespace survives, and what would improve it
- * (design/operations.md#survival). A namespace survives a failure if all its commands still work afterward,
- * without an operator. The result describes the configuration, whoever is down at the moment.
+ * Determines the largest failure that each namespace survives, and what would improve it. A namespace
+ * survives a failure if all its commands still work afterward, without an operator. The result describes the
+ * configuration, whoever is down at the moment.
+ *
+ * A shortfall is a warning and never an error, because it may be intended, as with data residency.
  */
 import { MAJORITY_REGIONS_MIN } from "@kvorum/core/for-clients";
 import { type Placement, hasMajority } from "./deciders.ts";

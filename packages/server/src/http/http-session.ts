@@ -2,6 +2,9 @@
  * An authenticated HTTP connection. Its requests become commands on a RESP connection within this process, so
  * they pass the same checks as those of any client. Request bodies and unsent responses are charged to the
  * budgets that all clients share (design/requests.md#http).
+ *
+ * Encoding a request twice costs far less than Node's HTTP server does. The requests of one connection run
+ * one at a time, because a proxy may send those of different users over it.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";

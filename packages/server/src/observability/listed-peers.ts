@@ -1,7 +1,19 @@
 /**
  * Chooses the peers that a member's status and metrics describe one by one. If every member listed every
- * peer, monitoring would grow with the square of the members
- * (design/operations.md#status-of-a-large-cluster).
+ * peer, monitoring would grow with the square of the members.
+ *
+ * If each of 888 members described its link to every other, one `kvorum status` would collect 96 MB, and
+ * Prometheus 5.5 million series. So a member with more than 12 peers lists only some: four examples for each
+ * kind of problem, and its best link to each region.
+ *
+ * Examples alone could hide one broken link among those to a dead zone. The status therefore also has the IDs
+ * of all other peers, as ranges grouped by state, from which `kvorum status` names every broken link. This
+ * takes a few bytes for each range, and is the only part that can grow with the cluster. The console uses
+ * only the examples, because a member that serves clients would have to evaluate all pairs.
+ *
+ * For the same reason, `kvorum status` fetches the advice about unreachable members from only one member. The
+ * latency histogram has a row for each kind of command, because a row is 21 series, and an application easily
+ * uses 20 commands.
  */
 import type { MemberId, MemberStatus, PeerStatus, Topology } from "@kvorum/core";
 import { CLOCK_OFFSET_MS, type PeerGroup, idRanges } from "./peer-groups.ts";

@@ -1,7 +1,11 @@
 /**
  * Collects the cluster's overview and traffic history over the peer links, and responds to other members'
- * report requests. All viewers share one collection pass, and nothing is collected while there are no viewers
- * (design/operations.md#console).
+ * report requests. All viewers share one collection pass, and nothing is collected while there are no
+ * viewers.
+ *
+ * A browser may reach only one member, so the member that serves the console collects the reports of the
+ * others. A slow member is represented by its last report. Each member keeps an hour of latency histograms in
+ * memory, because metrics in the store itself would fail just when they are needed.
  */
 import { type MemberApi, type MemberId, fromAll } from "@kvorum/core";
 import type { z } from "zod";

@@ -1,8 +1,12 @@
 /**
- * Warms a starting member up before it takes clients (design/operations.md#warm-up). V8 optimizes only code
- * that has run often, so the first second of requests would take fifty times as long as later ones. The
- * member therefore sends itself real requests, through its frontend, its peers and its journal. They write a
- * fixed set of keys in the system namespace, which no client, backup or feed sees.
+ * Warms a starting member up before it takes clients. V8 optimizes only code that has run often, so the first
+ * second of requests would take fifty times as long as later ones. The member therefore sends itself real
+ * requests, through its frontend, its peers and its journal. They write a fixed set of keys in the system
+ * namespace, which no client, backup or feed sees.
+ *
+ * During the warm-up, the member serves as a replica, but its peers do not direct clients to it. It skips the
+ * warm-up if no other member of its region accepts clients. A member that has just joined skips it too: it
+ * holds no partition, so its requests would only load the other members.
  */
 import { once } from "node:events";
 import { type Socket, connect, createServer } from "node:net";

@@ -2,6 +2,9 @@
  * Keeps replicas from reclaiming space at the same time (design/storage.md#compaction). They delete the same
  * data, so they would all start together, and a quorum hides only one slow replica. The turns follow the wall
  * clock and need no messages. A wrong clock only shifts a member's turn.
+ *
+ * A member does not wait for its turn if its disk is low, or its engine is smaller than 256 MiB. RocksDB's
+ * own compactions cannot take turns, because its Node.js library cannot pause them.
  */
 import type { MemberInfo } from "@kvorum/core";
 

@@ -1,9 +1,16 @@
 /**
- * Notices when another program deletes, renames or truncates the files of a running member
- * (design/storage.md#removed-files). The member keeps working on its open files, so the damage would
- * otherwise show only at the next start, when the last copy has gone with the process.
+ * Notices when another program deletes, renames or truncates the files of a running member. The member keeps
+ * working on its open files, so the damage would otherwise show only at the next start, when the last copy
+ * has gone with the process.
  *
  * The watch polls, with one call in the thread pool at a time, and adds nothing to the path of a write.
+ *
+ * A fleet's cleanup job damages all replicas at once, so no file that holds the only copy of a write is named
+ * like a log.
+ *
+ * Polling is enough, because the flush that follows also saves the writes that were acknowledged since the
+ * damage. A check at each fsync would gain little, and would make every write more expensive. A clean stop
+ * checks once more.
  */
 import {
   type BigIntStats,

@@ -9,6 +9,8 @@
  *   DIR/engine.old        the corrupt engine, after the new one took its place
  *
  * An interrupted rebuild starts over, or continues when only the new database is left.
+ *
+ * Simply dropping a corrupt file would uncover older values in deeper levels.
  */
 import { appendFileSync, existsSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";

@@ -1,6 +1,13 @@
 /**
  * Finds a member's journal and identity file. They are in the data directory itself, unless an operator has
- * created a subdirectory for them, to mount a volume there (design/storage.md#a-volume-for-the-journal).
+ * created a subdirectory for them, to mount a volume there.
+ *
+ * On one volume, the journal's fsyncs queue behind the I/O of compactions. The engine stays in the data
+ * directory, because its checkpoints are hard links, and the reserve is measured there. The journal's volume
+ * is not watched, so a member refuses one that is too small for the largest possible journal.
+ *
+ * The identity file goes with the journal, so that the loss of either volume is noticed: the member then
+ * finds rows without an identity, or an identity without an engine, and does not start.
  */
 import { existsSync, statSync, statfsSync } from "node:fs";
 import { join } from "node:path";

@@ -1,7 +1,6 @@
 /**
  * Divides the process's limit of open files among the storage engine, the member's own files and links, and
- * connections. A member that cannot open a file must stop, so connections never get more than their share
- * (design/requests.md#resource-limits).
+ * connections. A member that cannot open a file must stop, so connections never get more than their share.
  *
  * The engine gets half. A read of a table file that is not open loads its whole index and filter first,
  * hundreds of kilobytes.

@@ -2,6 +2,29 @@
  * Implements the `Engine` port with RocksDB. Native calls run in a thread pool and may be reordered, so only
  * one write batch is in flight at a time. RocksDB's write-ahead log is neither fsynced nor replayed, because
  * the journal provides durability.
+ *
+ * Flushes and compactions write with direct I/O. Through the page cache, RocksDB would write at the speed of
+ * memory, and the kernel would queue whole files ahead of the journal's next fsync.
+ *
+ * The price is that new files are not cached. Even if all data fits in memory, the first read of each
+ * rewritten block goes to the disk. That is the smaller cost, because it delays one read by one disk access,
+ * whereas a full queue delays every request of the member.
+ *
+ * What remains is the size of RocksDB's requests. A compaction writes 1 MiB at a time and reads up to 2 MiB
+ * ahead, and each megabyte occupies a volume with 125 MB/s for 8 ms. A quorum hides that from writes. It does
+ * not hide it from a read that misses the caches, because too many reads are affected for hedging. The
+ * library cannot change these sizes.
+ *
+ * An engine of 3 TB has 48,000 table files, so nothing that runs periodically on the event loop may visit
+ * each of them.
+ *
+ * - Sizes come from calls that run in the thread pool. The library's `getProperty` returns a promise, but
+ *   runs on the calling thread, and takes 5 to 19 ms for a property that sums over the files.
+ * - Only counters are read as properties, because the library has no other way to report compactions. Even a
+ *   counter needs a lock that RocksDB holds for tens of milliseconds whenever it installs new files.
+ * - Table files are opened in the background. RocksDB opens only 16 at the start. Opening another takes five
+ *   disk reads and about 200 kB, or 10 GB in all, for which clients would otherwise wait. Opening all of them
+ *   before serving would prolong a restart by minutes, so the member opens one at a time while it serves.
  */
 import { statfs } from "node:fs/promises";
 import {
@@ -87,7 +110,7 @@ export async function openRocksEngine(options: RocksOptions): Promise<RocksEngin
   };
   let db: RocksDB;
   try {
-    // Direct I/O keeps a flush from filling the disk's queue (design/storage.md#direct-io).
+    // Direct I/O keeps a flush from filling the disk's queue.
     db = await open(true).catch((error: unknown) => {
       if (errorOf(error).text.includes("Direct I/O is not supported")) return open(false);
       throw error;
@@ -284,8 +307,8 @@ export class RocksEngine implements Engine {
 
   /**
    * Reads properties that RocksDB keeps as counters. The library does that on the event loop, under a lock
-   * that RocksDB holds for long while it installs new files (design/storage.md#terabytes). So a call that
-   * takes the same lock in the thread pool does the waiting first.
+   * that RocksDB holds for long while it installs new files. So a call that takes the same lock in the thread
+   * pool does the waiting first.
    */
   async #counters(...names: string[]): Promise<number[]> {
     await this.bufferBytes().catch(() => undefined);

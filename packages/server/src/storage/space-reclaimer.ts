@@ -6,6 +6,10 @@
  * The member knows the exact bytes of each slot's live records, and the engine estimates the bytes of the
  * files that hold them. A key range whose files are much larger than its live rows is compacted. Deletes are
  * not counted, so this works for any size of value or engine, and after a restart.
+ *
+ * A member compacts in steps of at most 256 MiB, because a step cannot be interrupted, and a shutdown or the
+ * end of a turn waits for it. One slot of a large member holds many gigabytes, so a step ends at a key that a
+ * binary search over the engine's size estimates finds.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, type Events, type MemberApi, SLOTS, type SlotRange, slotStart } from "@kvorum/core";

@@ -1,8 +1,24 @@
 /**
  * Holds a listener's new connections until their TLS handshake is done. Before its first byte, a connection
  * costs only a socket. Pending connections are limited in time and number; beyond the limit, the oldest is
- * closed. Handshakes start with the newest connection, whose client is the least likely to have given up
- * (design/requests.md#reconnect-storms).
+ * closed.
+ *
+ * A port serves both TLS and plain connections, and distinguishes them by the first byte, so a running
+ * cluster can adopt TLS through rolling restarts. Certificate files are reloaded when they change. TLS
+ * session resumption is off, because it would let a client reconnect after its certificate has expired.
+ *
+ * When a member fails, all its clients connect to the others at once. Node accepts one connection each time
+ * it polls the sockets, and a busy member polls only a few dozen times a second. Left alone, every connection
+ * would wait in the kernel's queue until its client has given up, and the member would shake hands only with
+ * clients that have left. Three rules prevent this:
+ *
+ * - An iteration accepts up to 32 connections.
+ * - The kernel's queue is four iterations long. The kernel drops further attempts, which costs the member
+ *   nothing, and the clients repeat them. A much shorter queue would delay ordinary bursts, such as the start
+ *   of a connection pool.
+ * - An iteration starts at most four TLS handshakes per port, those of the newest connections. Their clients
+ *   have the most time left. More handshakes would take the CPU from the clients that are already connected,
+ *   and delay heartbeats.
  */
 import type { Socket } from "node:net";
 import { createServer, type Server, type TLSSocket, type TlsOptions } from "node:tls";

@@ -52,7 +52,7 @@ export class IterationScheduler {
 
   /**
    * To be called for each accepted connection. Node accepts only one per poll, so the iteration is extended
-   * by another poll, until no connection is waiting (design/requests.md#reconnect-storms).
+   * by another poll, until no connection is waiting (`tls/tls-acceptor.ts`).
    */
   onAccepted(): void {
     this.#hasAccepted = true;

@@ -1,6 +1,6 @@
 /**
- * Checks what is said to be restorable (design/backup.md#restorable-periods). The periods that a verification
- * lists, the reports in the members' status, and the exit code of a restore must agree, and a time that was
+ * Checks what is said to be restorable (`backup/src/restorable.ts`). The periods that a verification lists,
+ * the reports in the members' status, and the exit code of a restore must agree, and a time that was
  * restorable must stay so until retention ends it.
  */
 import {

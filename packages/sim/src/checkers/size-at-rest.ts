@@ -1,4 +1,4 @@
-/** Checks that an idle key takes its size on disk only once (design/conditional-writes.md#trimming). */
+/** Checks that an idle key takes its size on disk only once (`core/src/storage/acceptor-store.ts`). */
 import {
   type Bytes,
   OUTCOME_BYTES_KEPT,

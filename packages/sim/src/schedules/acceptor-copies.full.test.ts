@@ -1,6 +1,6 @@
 /**
  * Tests that acceptor rows are copied in pages, and that the copy loses no promise and no accepted value
- * (design/conditional-writes.md#copying-acceptor-rows).
+ * (`core/src/repair/antientropy/acceptor-fetch.ts`).
  */
 import * as core from "@kvorum/core";
 import {

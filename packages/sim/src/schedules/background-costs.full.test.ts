@@ -1,6 +1,6 @@
 /**
- * Tests the scrub (design/storage.md#scrub) and the rate of epochs (design/moves.md#rate-of-epochs), each
- * with two sizes of cluster.
+ * Tests the scrub (`core/src/repair/hashtree/scrub.ts`) and the rate of epochs
+ * (`core/src/membership/moves/epoch-rate.ts`), each with two sizes of cluster.
  */
 import { IS_NIGHTLY } from "@kvorum/testkit";
 import type { CoreCode } from "../environment/core-code.ts";

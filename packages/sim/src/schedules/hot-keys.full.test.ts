@@ -1,7 +1,7 @@
 /**
  * Measures, in fsyncs, the cost of a hot key whose clients wait for each answer before they send the next
- * request (design/writes-and-reads.md#hot-keys), and tests that two proposers do not compete for a key
- * without need or without end.
+ * request (`core/src/coordinator/operation/shared-rounds.ts`), and tests that two proposers do not compete
+ * for a key without need or without end.
  */
 import { toyChange } from "@kvorum/core/for-simulator";
 import { patch } from "../mutants/mutant.ts";

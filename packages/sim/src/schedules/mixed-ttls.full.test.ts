@@ -1,6 +1,6 @@
 /**
  * Tests that values are purged soon after they expire, and found without much reading, although their slot
- * has many keys with long TTLs (design/tombstone-gc.md#finding-expired-values).
+ * has many keys with long TTLs (`core/src/repair/hashtree/expiry-times.ts`).
  */
 import { isRecordKey, keyOfRecordKey, versionsOf } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";

@@ -2,6 +2,9 @@
  * Tests that the work that a burst of writes leaves behind is spread out (design/repair.md#pacing). The check
  * counts the rows that members read and write, whichever part of them does so. It therefore covers a new pass
  * too.
+ *
+ * No second may have more than 2.5 times the average reads, scans, or writes of the busiest period, and
+ * replicas must not scan the same rows in the same second.
  */
 import type { MemberId } from "@kvorum/core";
 import type { SimConfig } from "../environment/config.ts";

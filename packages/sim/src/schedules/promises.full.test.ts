@@ -1,6 +1,6 @@
 /**
  * Tests that an acceptor keeps its word after it has forgotten a promise
- * (design/conditional-writes.md#promises).
+ * (`core/src/replication/replica/promise-table.ts`).
  */
 import { DEFAULT_LIMITS } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";

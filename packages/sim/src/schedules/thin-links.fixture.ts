@@ -1,4 +1,4 @@
-/** Three regions, 60 ms apart, whose uplinks can be limited (design/regions.md#sharing-a-link). */
+/** Three regions, 60 ms apart, whose uplinks can be limited (`core/src/control/congestion-window.ts`). */
 import { DEFAULT_LIMITS, type Limits, type MemberId } from "@kvorum/core";
 import type { CoreCode } from "../environment/core-code.ts";
 import { CALM_NETWORK, Script } from "../scenarios/script.ts";

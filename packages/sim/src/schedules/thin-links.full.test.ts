@@ -1,6 +1,6 @@
 /**
  * Tests that background work shares a thin link between regions with requests and heartbeats, and that it
- * still finishes (design/regions.md#sharing-a-link).
+ * still finishes (`core/src/control/congestion-window.ts`).
  */
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";

@@ -1,6 +1,6 @@
 /**
  * Tests that idle keys are stored once, however a member got them, and that trimming drops nothing that Paxos
- * needs (design/conditional-writes.md#trimming).
+ * needs (`core/src/storage/acceptor-store.ts`).
  */
 import { toyChange } from "@kvorum/core/for-simulator";
 import { checkSizeAtRest, trimNow } from "../checkers/size-at-rest.ts";

@@ -1,6 +1,6 @@
 /**
  * Schedules for conditional writes with `W all` and `W each_quorum`
- * (design/conditional-writes.md#larger-write-quorums).
+ * (`core/src/coordinator/cas/decided-record.ts`).
  */
 import {
   ALL,

@@ -1,4 +1,4 @@
-/** Tests the loss of a zone while partitions move within it (design/moves.md#losing-a-zone). */
+/** Tests the loss of a zone while partitions move within it (`core/src/cluster/topology/balance.ts`). */
 import type { CoreCode } from "../environment/core-code.ts";
 import { patch } from "../mutants/mutant.ts";
 import { GrowingCluster } from "./move-costs.fixture.ts";

@@ -1,7 +1,7 @@
 /**
- * Recognizes a conflict that looks like a lock that two regions have both granted
- * (design/operations.md#survival). A record does not say whether its write had a condition, so two plain
- * `SET`s that create the same key with short values and a TTL look the same.
+ * Recognizes a conflict that looks like a lock that two regions have both granted. A record does not say
+ * whether its write had a condition, so two plain `SET`s that create the same key with short values and a TTL
+ * look the same.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { latin1Decode } from "../../base/utf8.ts";

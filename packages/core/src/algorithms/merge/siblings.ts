@@ -1,7 +1,24 @@
 /**
  * A string that clients write with a context is a multi-value register (Shapiro et al., "Conflict-free
  * Replicated Data Types", 2011): its concurrent values stay in the entry table of one version, and readers
- * get them as siblings (design/regions.md#writes-with-a-context).
+ * get them as siblings.
+ *
+ * The values cannot be separate versions of the record, because a region's writes form one chain, in which
+ * each version replaces the one before. Instead, one version lists them in its entry table with a flag, which
+ * the join respects, and a read expands them into siblings.
+ *
+ * The token of a read holds the version's vector. A write removes the values that the token covers, and adds
+ * the token to its own vector. The join then also removes values that the client read in another region
+ * before they arrived here. Such unconfirmed entries follow the rules for tokens. The token also has a
+ * fingerprint of the values, because `IFCONTEXT` and ETags must not change when a join is stored.
+ *
+ * A counter consists of several entries, and a token may cover only some of them. The rest alone would be a
+ * number that the key never had, so the join takes the counter from just the versions that have the unseen
+ * increments. It cannot do so against a `SET` or `DEL`, whose erased count must not return, and then drops
+ * these increments into the ledger.
+ *
+ * Collections cannot be siblings, because their commands would not know which one to change. So they are not
+ * written with a context, and a flagged string wins over a concurrent value of another type.
  */
 import { ByteWriter } from "../../base/byte-writer.ts";
 import { type Bytes, EMPTY_BYTES, bytesEqual } from "../../base/bytes.ts";

@@ -2,10 +2,15 @@
  * Placement in a large region, where a member should share its partitions with few others, its *partners*. A
  * *copyset* is a set of members that are together the replicas of some partition. With few copysets, two
  * simultaneous failures rarely hit the same partition (Cidon et al., "Copysets: Reducing the Frequency of
- * Data Loss in Cloud Storage", 2013). See design/topology.md#copysets.
+ * Data Loss in Cloud Storage", 2013).
  *
  * Replicas therefore move in batches, each from one copyset of one member. A member that gives a whole batch
  * away falls below its fair share, so shares are kept within a tolerance and not within 1.
+ *
+ * If replicas were spread as widely as possible, each of 1,000 members would share data with 98 others, and
+ * every tenth pair of failures would cost some keys their quorum. In a region with more than 32 members, the
+ * allocator therefore limits each member to about 14 such *partners*. Simultaneous failures then cause an
+ * outage seven times less often.
  */
 import { assert } from "../../base/assert.ts";
 import type { Steps } from "../../base/steps.ts";

@@ -2,6 +2,14 @@
  * Finds the writes that a merge of two records loses, although no client has replaced them knowingly. Such
  * writes may have been acknowledged, so they belong in the conflict ledger. `merged` is the result of the
  * merge, and `side` is one of its two inputs. Both may be metadata-only.
+ *
+ * One such loss concerns TTLs. A region that misses an extension finds the value expired, and a client there
+ * may create the key again. That write covers the old dot, so a merge drops the extended value. To keep this
+ * loss from being silent, each version records the latest expiry that its writer found passed, and later
+ * writes inherit it. A replica logs a value that it drops in the conflict ledger if a TTL update kept that
+ * value alive beyond such an expiry. Keeping the value as a sibling instead would return a lock to its former
+ * holder when the new holder's TTL runs out. A plain write whose coordinator has no copy of the key sees no
+ * expiry, and is an ordinary overwrite: learning the expiry would add a read to every `SET`.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import { SHARED_MEMBER } from "../../model/member.ts";

@@ -7,6 +7,11 @@
  * those in other regions, are *distant*: they take turns, so an idle member sends as many pings in a cluster
  * of a thousand as in one of eighty. Between its turns a distant peer's link is *idle*, and its silence does
  * not count, unless a request waits for it. See design/topology.md#failure-detection.
+ *
+ * Even with three regions of three members, the pings between regions would be most of what an idle cluster
+ * does. A turn comes every 300 ms, or less often if there are more than 60 such peers. Their silence counts
+ * only while an answer is outstanding, so turns cause no false suspicions, and delay a true one by at most
+ * 200 ms in a small cluster.
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Limits } from "../../model/limits.ts";

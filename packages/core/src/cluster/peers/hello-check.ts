@@ -2,6 +2,11 @@
  * Checks a peer's HELLO: cluster, protocol, topology, identity, then what each side remembers of the other.
  * The first mismatch is reported. Topology comes before identity, because a difference between the member
  * lists explains most unknown callers.
+ *
+ * A directory also keeps the journal positions of its last 64 starts, because after further restarts its
+ * journal may have grown past the position that a peer remembers. If two members each remember a directory
+ * that the other does not know, their histories have forked, as when a second cluster was started from
+ * copies. They then reject each other.
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";

@@ -3,8 +3,15 @@
  * removed member keeps its certificate, so the CA's signature is not enough: the topology must list the
  * holder as active.
  *
- * A member that has just started may have missed a removal. It therefore trusts no peer until most members of
- * its region have confirmed that peer, or until it has waited long enough to conclude that they are down.
+ * A member that has just started may have missed a removal, so two rules apply:
+ *
+ * - The member waits for confirmation. It trusts a listed peer once most members of its own region have
+ *   connected, and their topologies have not removed that peer. Only its own region counts, so that the
+ *   members of a removed region cannot confirm each other. After three seconds, it is enough that no
+ *   connected peer objects, because the others may be down.
+ * - An unlisted caller is the last resort. It is heard only after that wait, and only by a member that has no
+ *   other way back into the cluster: one that is empty, has no quorum, or was restored and is remembered by
+ *   the caller.
  */
 import type { Limits } from "../../model/limits.ts";
 import { type MemberId, type MemberInfo, isActive, memberOf } from "../../model/member.ts";

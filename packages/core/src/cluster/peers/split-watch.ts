@@ -1,12 +1,11 @@
 /**
- * Detects a split brain: two parts of a cluster that have declared each other lost, and both serve clients
- * (design/topology.md#split-brain). Neither part lists the other, so they would never meet again. At least
- * one of them has acted without a vote, however. Its members remember whom they have abandoned, and keep
- * probing those addresses.
+ * Detects a split brain: two parts of a cluster that have declared each other lost, and both serve clients.
+ * Neither part lists the other, so they would never meet again. At least one of them has acted without a
+ * vote, however. Its members remember whom they have abandoned, and keep probing those addresses.
  *
  * A probe is a REFUSE message that says who has removed whom. The receiver replies in kind only if it has
  * removed the sender too. Neither side trusts the other, whose certificates it has revoked, so a probe raises
- * an alarm and changes nothing else.
+ * an alarm and changes nothing else. The holder of a revoked certificate could otherwise stop a cluster.
  */
 import { decode, encode, fields, list, shortText, u32, u64 } from "../../wire/codec.ts";
 import { storedAddress } from "../topology/address-book.ts";

@@ -1,7 +1,14 @@
 /**
- * Decides what counts as a lapse, and which links are unsteady (design/topology.md#unsteady-links). A member
- * also records its own pauses and slow disk calls, and blames only a peer that is much worse than itself, so
- * that a slow cluster blames nobody.
+ * Decides what counts as a lapse, and which links are unsteady (design/topology.md#unsteady-links).
+ *
+ * Three rules prevent false alarms:
+ *
+ * - A slow member blames only a much slower one. Each member records its own pauses and slow disk calls, and
+ *   excuses twice that penalty in its peers, much like the local health of Lifeguard (Dadgar et al., 2018).
+ *   In a cluster that is short of CPU time or disk bandwidth, there is no better member to prefer.
+ * - A short pause is not packet loss. Pongs say whether the sender's heartbeat has just been late, and such a
+ *   delay does not count.
+ * - A new process starts with a clean record. Restarts therefore never count, whether planned or not.
  */
 import type { MemberId } from "../../model/member.ts";
 import { DELAY_MS_MIN, Lapses, MEMORY_MS } from "./lapses.ts";

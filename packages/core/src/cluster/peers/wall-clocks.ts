@@ -2,6 +2,20 @@
  * Tracks the other members' wall clocks and expiry clocks, of which every frame brings a reading. The wall
  * clocks of this region set its time (design/clocks.md#expiry-clock). Those of other regions never move it,
  * and only show whether a step was a mistake (design/clocks.md#regional-time).
+ *
+ * These rules apply to the median:
+ *
+ * - A member corrects its own clock only by the amount by which it certainly differs, so a slow network never
+ *   moves a correct clock. Of two middle clocks, the slower one counts, because a value that lives too long
+ *   does less harm than a lock with two holders.
+ * - Members that know different clocks still use one time. A member remembers the clock of a peer that is
+ *   down, but one that has started since has never read it. With one of three clocks 8 seconds slow, the two
+ *   would compute medians 8 seconds apart, and a shorter TTL would pass at once. So every frame says how many
+ *   clocks its sender knows. For each clock that it lacks, a member uses the time of the neighbor that knows
+ *   the most.
+ * - A rejected caller's clock counts too. Its first frame is of unknown age, and so proves only how late its
+ *   clock is at least. That is enough to outvote a clock that is far behind. Otherwise the remembered clock
+ *   of a slow member that has gone down would keep two members with correct clocks from ever connecting.
  */
 import type { MemberId } from "../../model/member.ts";
 import type { Clock } from "../../ports/clock.ts";

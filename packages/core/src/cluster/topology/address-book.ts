@@ -2,6 +2,14 @@
  * Tracks the addresses of all members. Each member is the authority on its own addresses and numbers their
  * versions. The other members keep the highest version that they receive, directly or through a third member.
  * So a member can come back at new addresses without a change to any other member's configuration.
+ *
+ * A copy of a data directory has its member's identity, so no handshake can tell a staging cluster from
+ * members that have moved. The configuration can. If a member's own addresses have changed, and its
+ * configuration lists new addresses of other machines but no stored address of a current peer, it forgets the
+ * stored addresses. Otherwise it would dial the original cluster and take its twin's place there. *New* means
+ * absent at the previous start, because a list that is merely outdated must not keep a member from its peers.
+ * If the configuration lists no other machine, a member forgets them when it has moved and its directory is a
+ * copy.
  */
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";

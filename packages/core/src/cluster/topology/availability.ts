@@ -1,7 +1,10 @@
 /**
- * Says which requests work right now, with the default quorums (design/operations.md#which-requests-work).
- * `kvorum status`, the console, readiness, client routing and flushes all ask this function. It takes its
- * quorums from `KeyPlacement`, as the requests themselves do.
+ * Says which requests work right now, with the default quorums. `kvorum status`, the console, readiness,
+ * client routing and flushes all ask this function. It takes its quorums from `KeyPlacement`, as the requests
+ * themselves do.
+ *
+ * The inputs are a topology, and which members serve or have a full disk. The callers differ only in the
+ * members that they count. The function assumes that the members it counts can reach each other.
  */
 import { hasQuorum, majorityOf } from "../../algorithms/quorum/regions.ts";
 import { isServedIn } from "../../algorithms/ring/regions.ts";

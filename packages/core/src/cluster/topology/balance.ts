@@ -120,7 +120,8 @@ export function* balancing(topology: Topology, options: BalanceOptions): Steps<T
 
 /**
  * Whether a partition's moving member counts toward its quorums, and is down together with a replica. The
- * other replicas would be a quorum without the move (design/moves.md#losing-a-zone).
+ * other replicas would be a quorum without the move, so the planner cancels it. This happens when a zone
+ * fails, because a partition usually moves within its zone.
  */
 function blocksQuorums(
   topology: Topology,

@@ -1,4 +1,11 @@
-/** Decides which of Redis's databases a client's `SELECT` may create (design/requests.md#databases). */
+/**
+ * Decides which of Redis's databases a client's `SELECT` may create (design/requests.md#databases).
+ *
+ * A database is created automatically only once. After a deletion, a client that reconnects would otherwise
+ * bring it back with the policy of `default`, and locks that were global could become regional. So the
+ * topology lists the numbers that a namespace has had and that none has now. The list is checked against the
+ * topology that the proposal extends, because the proposing member may not have heard of the deletion.
+ */
 import { AUTOMATIC_DATABASE_MAX, type NamespaceInfo } from "../../model/namespace.ts";
 import type { Topology } from "../../model/topology.ts";
 

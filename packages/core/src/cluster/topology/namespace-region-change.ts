@@ -8,6 +8,9 @@
  * A removed region stops serving the namespace, and waits until members of another region have all its data.
  * Then it drops out of the namespace, and each of its members deletes its copy. It cannot be added again
  * until all have done so: deleted keys would come back, since the other regions remove their tombstones.
+ *
+ * A member is finished when a full scan finds no row, and that scan began after records in flight had become
+ * too old to be stored.
  */
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceId, NamespaceInfo, NamespaceRegionChange } from "../../model/namespace.ts";

@@ -1,7 +1,22 @@
 /**
- * Stores a record that Paxos has chosen at further replicas, from the member that received the request
- * (design/conditional-writes.md#larger-write-quorums). This is needed if another region has decided the
- * write, or if `W all` or `W each_quorum` asks for more than the proposer's majority.
+ * Stores a record that Paxos has chosen at further replicas, from the member that received the request. This
+ * is needed if another region has decided the write, or if `W all` or `W each_quorum` asks for more than the
+ * proposer's majority.
+ *
+ * The proposer returns the committed record with its answer, and the member that received the request
+ * replicates that record like a plain write before it replies. This costs one more round than waiting in the
+ * commit phase would, and has these advantages:
+ *
+ * - Requests with different quorums share a round, and one that waits for a distant region delays neither the
+ *   others nor the next round. A later plain write of a global key waits only until a majority of its region
+ *   has the record.
+ * - The wait does not depend on which proposer has answered, or whether it only repeated a recorded outcome.
+ * - `W all` means the replicas of the client's region, as it does for plain writes, wherever the write was
+ *   decided. So it takes this path even with one or two replicas, where all of them are no more than a
+ *   majority.
+ *
+ * A request that changes nothing replicates the record too. It may be the client's retry of a write that only
+ * a majority has, and its success must mean as much as that of the first attempt would have.
  */
 import type { Bytes } from "../../base/bytes.ts";
 import type { OutcomeCode } from "../../base/outcome.ts";

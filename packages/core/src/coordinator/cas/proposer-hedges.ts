@@ -2,6 +2,12 @@
  * Decides when to send a conditional write to a second proposer although the first still answers probes (its
  * disk may hang). Two proposers contend with each other, so the delay is several times the usual answer time,
  * and hedges are rate-limited like those of reads.
+ *
+ * A second copy doubles the work, and the two proposers preempt each other. That pays only if the second
+ * proposer is faster, which it is not when all members are short of CPU time. So a request first waits for up
+ * to 600 ms: twice the slowest recent answer of any *other* proposer. A member that is slow alone does not
+ * raise that limit, and is replaced within milliseconds. A rate limit could not tell the two cases apart: it
+ * would either let a starved cluster repeat writes, or leave requests waiting for a paused member.
  */
 import { ReadHedges } from "../../control/read-hedges.ts";
 import type { MemberId } from "../../model/member.ts";

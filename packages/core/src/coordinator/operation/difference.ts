@@ -1,4 +1,13 @@
-/** Tells a lasting difference from writes still on their way (design/operations.md#comparing-replicas). */
+/**
+ * Tells a lasting difference from writes still on their way.
+ *
+ * `kvorum verify` and `kvorum explain` ask the replicas of every region that stores the namespace, including
+ * a witness and a region that is being added or removed. A verdict on one region would miss the differences
+ * that matter most. The member that compares must be in one of those regions, because of data residency.
+ *
+ * Under load, the replicas of a busy key differ at every moment, so a second comparison proves nothing. The
+ * member instead remembers the records that it saw first, and asks again until every replica includes them.
+ */
 import type { Bytes } from "../../base/bytes.ts";
 import { HLC_TICKS } from "../../algorithms/version/hlc.ts";
 import { sameRecord, supersedes } from "../../algorithms/version/reconcile.ts";

@@ -1,8 +1,8 @@
 /**
  * After a busy round, the next write of a hot key waits a moment for the clients that have just been
- * answered, because they usually ask again (design/writes-and-reads.md#hot-keys). A round that began without
- * them would split the clients into two groups that take turns, which doubles the messages and fsyncs for
- * each request. Compare `commit_delay` in PostgreSQL and `linger.ms` in Kafka.
+ * answered, because they usually ask again (`shared-rounds.ts`). A round that began without them would split
+ * the clients into two groups that take turns, which doubles the messages and fsyncs for each request.
+ * Compare `commit_delay` in PostgreSQL and `linger.ms` in Kafka.
  */
 
 const LINGER_MS_MAX = 5;

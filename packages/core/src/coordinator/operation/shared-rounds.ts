@@ -5,6 +5,8 @@
  *
  * A request never joins a round that began before it arrived, because that round could miss a write
  * acknowledged in between.
+ *
+ * Reads share one result, and only the last of the waiting overwrites is stored.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";

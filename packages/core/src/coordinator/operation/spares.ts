@@ -1,11 +1,14 @@
 /**
- * Chooses the replicas that one kind of round can do without (design/writes-and-reads.md#bare-quorums). At
- * ordinary rates, most of a member's CPU time goes into waking up, and a quorum of two needs only two
- * replicas awake. A *spare* is asked only if one of the others fails or is late. To the protocol this is a
- * slow link, so no quorum or guarantee changes.
+ * Chooses the replicas that one kind of round can do without. At ordinary rates, most of a member's CPU time
+ * goes into waking up, and a quorum of two needs only two replicas awake. A *spare* is asked only if one of
+ * the others fails or is late. To the protocol this is a slow link, so no quorum or guarantee changes.
  *
  * A round has spares only if each of the other replicas was among the first to answer a recent round. A
  * replica that hangs therefore delays only the rounds that are in flight at that moment.
+ *
+ * A clock round, a prepare, and an accept have spares. The record itself always goes to all replicas at once.
+ * Delaying the third copy would save more CPU time, but `DBSIZE` and reads with `R 1` would miss acknowledged
+ * writes.
  */
 import { assert } from "../../base/assert.ts";
 import { HEDGE_MS_MIN, HedgeDelay } from "../../control/hedge-delay.ts";

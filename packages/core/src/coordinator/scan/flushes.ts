@@ -1,9 +1,21 @@
 /**
- * Deletes all keys of a namespace, page by page, with ordinary deletes (design/writes-and-reads.md#flushes).
+ * Deletes all keys of a namespace, page by page, with ordinary deletes.
  *
  * A flush runs only while its client waits, so it may delete every key that it finds. Once interrupted, a
  * flush never resumes, because it could not tell the old keys from those that were written since. The member
  * only remembers that the flush did not finish, for `kvorum status`.
+ *
+ * Removing a key range would be faster, but leaves no tombstones, so a replica that missed it would bring the
+ * keys back.
+ *
+ * - `OK` is sent when no delete is in flight, so a later write is safe.
+ * - No timestamp can tell old data from new: an `SADD` of an existing element changes nothing, and one `HSET`
+ *   makes a hash with old fields look new.
+ * - A member that stalls for longer than the request timeout stops its flush. Its client may have given up
+ *   and refilled the keys through another member.
+ * - Every partition must have its quorum at the start. Otherwise the flush is refused, because it would
+ *   delete only some of the keys. If the deciding regions are out of reach, a first scan makes sure that no
+ *   key is global.
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { OUTCOMES, type OutcomeCode } from "../../base/outcome.ts";

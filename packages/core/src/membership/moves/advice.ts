@@ -1,7 +1,12 @@
 /**
- * Decides what an operator has to do when a cluster cannot heal by itself (design/operations.md#advice).
- * `kvorum status` and `kvorum moves` print the advice as commands, and the simulator's operator follows it
- * (`sim/src/scenarios/operator.ts`). A new kind of advice needs a case in both.
+ * Decides what an operator has to do when a cluster cannot heal by itself. `kvorum status` and `kvorum moves`
+ * print the advice as commands, and the simulator's operator follows it (`sim/src/scenarios/operator.ts`). A
+ * new kind of advice needs a case in both.
+ *
+ * Advice that exists only in error messages is never tested, and can lead in circles. In the simulator, an
+ * operator who follows nothing but this advice must end up with a healthy cluster.
+ *
+ * A member cannot tell a lost machine from one that is down, so the first advice is always to start it.
  */
 import type { OutcomeCode } from "../../base/outcome.ts";
 import type { MemberId, MemberInfo } from "../../model/member.ts";

@@ -1,4 +1,4 @@
-/** Chooses how many partitions a member copies at once, by the last batch (design/moves.md#planner). */
+/** Chooses how many partitions a member copies at once, by the last batch. */
 import type { Limits } from "../../model/limits.ts";
 import type { MemberId } from "../../model/member.ts";
 import type { PreferenceList } from "../../model/topology.ts";

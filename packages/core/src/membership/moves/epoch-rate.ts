@@ -1,4 +1,17 @@
-/** Limits a planner's epochs, because each one pauses all members (design/moves.md#rate-of-epochs). */
+/**
+ * Limits a planner's epochs, because each one pauses all members.
+ *
+ * A member pauses while it adopts a topology, for about 3 µs per partition, or 46 ms with 16,384. A larger
+ * cluster also has more moving members, whose batches end at different times, so the time spent in pauses
+ * would grow with the square of its size. The planner therefore allows itself one epoch per *interval* on
+ * average.
+ *
+ * - The end of the `joint` stage does not wait for the rate, because that stage tolerates fewer failures.
+ * - A batch lasts at least 20 intervals. A member waits about one and a half intervals after each batch, so
+ *   shorter ones would waste much of its time.
+ * - Each region with moves gets an equal share of the rate. With a common limit, the region nearest to the
+ *   voters could take all of it. An operator's commands are not limited.
+ */
 import type { Topology } from "../../model/topology.ts";
 import { fromAll } from "../../algorithms/ring/regions.ts";
 

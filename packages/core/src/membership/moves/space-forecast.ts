@@ -1,7 +1,20 @@
 /**
- * Forecasts whether the members have the disk space for a change of placement, or for a bulk write
- * (design/moves.md#disk-space). The replicas report the sizes of their partitions, and each member that would
- * grow then reports how much space it would lack.
+ * Forecasts whether the members have the disk space for a change of placement, or for a bulk write. The
+ * replicas report the sizes of their partitions, and each member that would grow then reports how much space
+ * it would lack.
+ *
+ * A change of placement is refused if it would give a member more data than fits above its headroom. Only a
+ * member itself knows how the growth affects its reserve. A dry run uses the same forecast.
+ *
+ * Only members that the change makes worse off count, so that a cluster which is short of space accepts the
+ * changes that help. The loss of a member is never refused, because it has already happened, and a partial
+ * repair is better than none.
+ *
+ * The forecast can be wrong, since clients keep writing and some members may not answer. So a move also
+ * pauses when its receiver runs low on disk space. The planner treats a move that has begun as certain, so a
+ * paused one would block its partition even after the operator has made other arrangements. Any change of the
+ * members or their weights therefore cancels the paused moves that are still `copying`, and the planner
+ * chooses again.
  */
 import { type Task, TaskError, all, wait } from "../../base/task.ts";
 import type { DiskHeadroom } from "../../control/disk-headroom.ts";

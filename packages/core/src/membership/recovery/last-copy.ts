@@ -1,4 +1,11 @@
-/** Decides whether others have all data of an outdated partition (design/recovery.md#last-copies). */
+/**
+ * Decides whether others have all data of an outdated partition (design/recovery.md#last-copies).
+ *
+ * Even an intact replica is no proof if the partition once lost all its replicas, because it was then
+ * refilled from incomplete data. Members therefore record the time of such a recovery, and copies from before
+ * that time are never discarded automatically. Neither is a directory that learns of a missed purge only
+ * after such a recovery, because it has acknowledged writes in the meantime.
+ */
 import type { MemberId } from "../../model/member.ts";
 import type { NamespaceInfo } from "../../model/namespace.ts";
 import type { PreferenceList, Topology } from "../../model/topology.ts";

@@ -17,6 +17,10 @@
  * Exchanges also run during step 1, to leave little work for step 3. They do not count, because an earlier
  * acknowledgment may still complete a write. An old directory shares no data until all other members have
  * reported their tombstone GC history (`RestoreCheck`).
+ *
+ * A member that reaches no intact peer waits five seconds before it ends its announcement. Its member list
+ * may be outdated too, and members that joined later need time to call it. If one of them calls only after
+ * the recovery has ended, the member recovers again.
  */
 import type { ActorFloor } from "../../repair/antientropy/actor-floor.ts";
 import { type SyncLog, peersIn } from "../../repair/antientropy/sync-log.ts";

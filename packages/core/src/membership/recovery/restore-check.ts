@@ -16,6 +16,18 @@
  * not store the namespace now, it is simply removed.
  *
  * See design/recovery.md#outdated-directories.
+ *
+ * These rules keep the answers valid:
+ *
+ * - The member asks all members, including those of other regions. The other replicas, or its whole region,
+ *   may have been restored too, and then know of no later purge.
+ * - It shares nothing until it has these answers. Otherwise one replica could discard a purged key, and
+ *   receive it again from another, which is still waiting for an answer. For the same reason, it delivers no
+ *   hints until it has recovered.
+ * - It stores no writes for others meanwhile, because it might acknowledge them and then discard them with
+ *   the partition.
+ * - The replicas that answer suspend GC in the partitions of which it has data. Otherwise a purge just after
+ *   an answer would make that answer wrong.
  */
 import type { SyncLog } from "../../repair/antientropy/sync-log.ts";
 import { assert } from "../../base/assert.ts";

@@ -1,10 +1,14 @@
 /**
- * Knows when and where a slot has to be read to find its expired values
- * (design/tombstone-gc.md#finding-expired-values). The slot's keys are divided by their hash into ranges of a
- * few dozen records, and each range has a time before which none of them expires.
+ * Knows when and where a slot has to be read to find its expired values. The slot's keys are divided by their
+ * hash into ranges of a few dozen records, and each range has a time before which none of them expires.
  *
  * A write can only lower that time, and only a read of the range raises it. The time is thus never too late,
  * whatever other TTLs the range has. If it is too early, because a key was overwritten, that costs one read.
+ *
+ * An index by expiry time would add a row to every write with a TTL, and reading a whole slot for each
+ * expired key would scan a large member continuously. A range with a dead record is read again after four
+ * minutes, because the round may fail or the coordinator may restart. If the clock turns out to have been
+ * ahead, that would be too late, so all ranges of the slot become due.
  */
 import { assert } from "../../base/assert.ts";
 import type { ByteReader } from "../../base/byte-reader.ts";

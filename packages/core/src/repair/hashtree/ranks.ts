@@ -5,6 +5,9 @@
  * number of replicas. Namespaces that are stored in only some regions get extra ranks, one for each list of
  * regions, created with their first record. Two members compare the total of the ranks that both hold, so
  * they need not number their ranks alike.
+ *
+ * A member fixes the ranks of the replication factors when it starts, so a new namespace must use the factor
+ * of an existing one.
  */
 import { type NamespaceId, type NamespaceInfo, SYSTEM_NAMESPACE } from "../../model/namespace.ts";
 import { type RegionId, type Topology } from "../../model/topology.ts";

@@ -1,11 +1,17 @@
 /**
- * Counts the records of one slot by namespace, so that counting keys needs no reads
- * (design/repair.md#key-counts). A record is in one of three kinds of group: dead, lasting, or a bucket of
- * keys that expire at about the same time.
+ * Counts the records of one slot by namespace, so that counting keys needs no reads. A record is in one of
+ * three kinds of group: dead, lasting, or a bucket of keys that expire at about the same time.
  *
  * A namespace's buckets double in width when there are too many, and a key counts as live until its bucket
  * ends or it is purged. The number of live keys is thus an upper bound. It must not decide when expired
  * values are purged, which is the job of `ExpiryTimes`.
+ *
+ * Scans use the counts to skip slots, and `DBSIZE` to count keys. Each partition keeps the sum of its slots,
+ * because clients send `INFO` with every connection, and a request that visited 16,384 slots would delay all
+ * others.
+ *
+ * No write tells a member that a key has expired, so a timer takes the buckets that have ended out of the
+ * sums.
  */
 import type { ByteReader } from "../../base/byte-reader.ts";
 import type { ByteWriter } from "../../base/byte-writer.ts";

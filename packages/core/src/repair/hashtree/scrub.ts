@@ -4,8 +4,12 @@
  * slot's hash tree again, because nothing else would notice stored digests that no longer match the records.
  *
  * Each page gets the share of `scrubIntervalMs` that it has of this member's data, and each member's passes
- * begin at a different slot (design/storage.md#scrub). The position is stored, so a member that restarts
- * every day still completes a pass.
+ * begin at a different slot. The position is stored, so a member that restarts every day still completes a
+ * pass.
+ *
+ * Pacing the scrub by its position among the slots would not keep its rate constant: a member of a large
+ * cluster holds few of the slots, and would read each of them at full speed. The amount of data can change
+ * during a pass, so the pause after a page is limited to one interval.
  */
 import { assert } from "../../base/assert.ts";
 import { type Bytes, copyBytes, compareBytes } from "../../base/bytes.ts";

@@ -1,6 +1,13 @@
 /**
  * What an upgrade from 1.0.0-rc.3 needs, in which another region could serve a `merge` key that had no local
- * majority (design/upgrades.md#the-failover-of-version-19).
+ * majority.
+ *
+ * This release treats what a member of 1.0.0-rc.3 sends or has stored as follows:
+ *
+ * - A write or serial read that is marked as a failover is refused with `QUORUM`.
+ * - A request to keep a key for the region that it has served adds the key to the ordinary backlog.
+ * - The references of its second backlog on disk move to the ordinary backlog at the next start.
+ * - A report of the members that it reaches is acknowledged and ignored.
  */
 import { type Bytes, EMPTY_BYTES } from "../../base/bytes.ts";
 import { DEFAULT_LIMITS } from "../../model/limits.ts";

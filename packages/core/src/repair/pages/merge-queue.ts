@@ -1,7 +1,9 @@
 /**
  * Merges the pages of background work in *pieces* of about a millisecond, one in each iteration of the event
- * loop, so that requests are served between them (design/repair.md#pages). Pages thus stay as large as the
- * network needs them. Small ones are merged immediately.
+ * loop, so that requests are served between them. Pages thus stay as large as the network needs them. Small
+ * ones are merged immediately.
+ *
+ * Merging a whole page would block the event loop for tens of milliseconds.
  */
 import { Timer } from "../../base/timer-wheel.ts";
 import type { Timers } from "../../control/timers.ts";

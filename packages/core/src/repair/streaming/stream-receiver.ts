@@ -2,6 +2,10 @@
  * The receiving side of streaming: decides which slots are worth it, and loads them as pieces, several at a
  * time (design/repair.md#streaming). A stream that fails simply ends. The exchange then copies the rest of
  * these slots, and tries streaming again with the next ones.
+ *
+ * Reads and writes continue meanwhile. A crash before the engine's flush can lose streamed records, so
+ * nothing may rely on them until then. The slot's digests are withheld, pages for peers wait for the flush,
+ * and a read of a single key first writes its record to the journal.
  */
 import { assert, unreachable } from "../../base/assert.ts";
 import { compareBytes } from "../../base/bytes.ts";

@@ -1,8 +1,8 @@
 /**
- * Frees the bytes of expired values while a member is down (design/tombstone-gc.md#expired-values). Until
- * that member returns, no record of its partitions can be purged (`tombstone-gc.ts`), so a session store
- * would keep every session that has ended since. Values that expired long ago therefore become tombstones
- * with the same dots. A replica that still has such a value, or a copy in flight, cannot bring it back.
+ * Frees the bytes of expired values while a member is down. Until that member returns, no record of its
+ * partitions can be purged (`tombstone-gc.ts`), so a session store would keep every session that has ended
+ * since. Values that expired long ago therefore become tombstones with the same dots. A replica that still
+ * has such a value, or a copy in flight, cannot bring it back.
  *
  * The change cannot be undone, so no single clock decides it. The expiry clock must be based on the clocks of
  * most members of the region, and must have shown the value as expired for an hour (`LaggedClock`). The

@@ -1,6 +1,6 @@
 /**
- * Tests that tombstone GC keeps up with deletes (design/tombstone-gc.md#throughput). Its waits and its memory
- * are a tenth of the defaults.
+ * Tests that tombstone GC keeps up with deletes (`gc-queue.ts`). Its waits and its memory are a tenth of the
+ * defaults.
  */
 import { expect, test } from "vitest";
 import { EMPTY_BYTES } from "../../base/bytes.ts";

@@ -137,7 +137,7 @@ export class TombstoneGc extends Timer {
   /**
    * Whether this member runs the rounds for `slot`: it is the first replica, its region is responsible for
    * some namespace, and the partition is not moving. A member loses its rounds when it restarts, so the next
-   * replica also runs them for one that keeps restarting (design/tombstone-gc.md#restarts).
+   * replica also runs them for one that keeps restarting (`gc-server.ts`).
    */
   #isOwn(slot: number): boolean {
     const { self, topology } = this.#deps;

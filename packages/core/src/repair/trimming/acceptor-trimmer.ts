@@ -1,7 +1,7 @@
 /**
  * Trims the acceptor rows that their commits have not trimmed, so that a value is stored only once
- * (design/conditional-writes.md#trimming). A *pass* reads the slots that may have such rows. The first pass
- * after a start reads all slots, because a crash forgets which they were.
+ * (`storage/acceptor-store.ts`). A *pass* reads the slots that may have such rows. The first pass after a
+ * start reads all slots, because a crash forgets which they were.
  *
  * Trimming a row drops the accepted value if this member's committed record includes it, and the outcomes of
  * requests that have ended. The ballots stay, because they show that the values at other acceptors are older.

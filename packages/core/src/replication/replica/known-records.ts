@@ -1,11 +1,14 @@
 /**
- * Lets one replica's disk read serve all of them (design/writes-and-reads.md#one-disk-read). Two replicas
- * whose Merkle digests of a slot are equal have the same committed records in it. So a coordinator that had
- * to read a record sends its digest and the record's metadata ahead of its request, and a replica with the
- * same digest caches that metadata instead of reading it.
+ * Lets one replica's disk read serve all of them. Two replicas whose Merkle digests of a slot are equal have
+ * the same committed records in it. So a coordinator that had to read a record sends its digest and the
+ * record's metadata ahead of its request, and a replica with the same digest caches that metadata instead of
+ * reading it.
  *
  * The absence of a record is never shared. If the coordinator's engine has lost a row that its digest still
  * counts, the other replicas must find their own copies.
+ *
+ * A digest counts only while it is exact, and so not while the slot is being streamed, removed, or rebuilt,
+ * or has a corrupt record.
  */
 import { type Bytes, bytesEqual } from "../../base/bytes.ts";
 import type { MemberId } from "../../model/member.ts";

@@ -1,8 +1,11 @@
 /**
- * An acceptor's promises, which are never written to disk (design/conditional-writes.md#promises). Forgetting
- * a promise is safe if all ballots up to it are refused from then on. So a *floor* rises above the promises
- * that are evicted, and begins at the persisted clock ceiling, above which no earlier process has promised
- * anything.
+ * An acceptor's promises, which are never written to disk. Forgetting a promise is safe if all ballots up to
+ * it are refused from then on. So a *floor* rises above the promises that are evicted, and begins at the
+ * persisted clock ceiling, above which no earlier process has promised anything.
+ *
+ * A proposer whose ballot is below a floor learns the floor from the refusal, and tries again above it.
+ * Promising one ballot for a whole slot would save nothing more, and would make unrelated keys preempt each
+ * other.
  */
 import { keyHash } from "../../base/byte-map.ts";
 import type { Bytes } from "../../base/bytes.ts";

@@ -8,9 +8,11 @@
  * the next, so the remaining ones have no gaps.
  *
  * A few removed segments are kept as *spares* for new segments to overwrite: if a file does not grow, a
- * datasync need not wait for file system metadata (design/storage.md#segments). A spare gets its new header
- * before it is renamed. Its old commit groups are invalid under the new header (segment-header.ts), so the
- * segment ends where the new commit groups end.
+ * datasync need not wait for file system metadata. A spare gets its new header before it is renamed. Its old
+ * commit groups are invalid under the new header (segment-header.ts), so the segment ends where the new
+ * commit groups end.
+ *
+ * On a busy disk, the sync of a growing file took 2 to 5 ms, and that of a spare 0.3 ms.
  */
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";

@@ -202,7 +202,7 @@ function writeIf(
   call.condition = options.condition;
   call.operand = options.operand;
   if (options.keepsTtl) {
-    // Only the proposer knows the current TTL, because a TTL update changes neither the value nor its context.
+    // Only the proposer knows the current TTL, because a TTL update does not change the context.
     call.change = "apply";
     call.value = encodeProgram({
       protocol: 2,

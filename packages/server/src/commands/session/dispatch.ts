@@ -1,4 +1,12 @@
-/** Finds the command of a request, or the error text that refuses it. */
+/**
+ * Finds the command of a request, or the error text that refuses it.
+ *
+ * A command's permissions are checked when it is parsed, and again after each wait that comes before its
+ * first request to core: behind its key, inside `MULTI`, and for its script. A command that lists keys or
+ * changes is also checked whenever a page arrives, because it can run for seconds and would reveal what was
+ * written after the revocation. Any other command finishes once it has begun. Its deadline bounds it, and
+ * stopping a write halfway would only turn a definite outcome into an unknown one.
+ */
 import {
   type Bytes,
   bytesEqual,
@@ -123,8 +131,8 @@ export function denial(
 
 /**
  * Returns a function that checks the permissions for `commands` again, because they may be revoked while a
- * command waits (design/access.md#commands-that-wait). It gives an error reply, or "". It keeps the user and
- * the namespace that the connection has now.
+ * command waits. It gives an error reply, or "". It keeps the user and the namespace that the connection has
+ * now.
  */
 export function recheckOf(session: RequestOrigin, commands: readonly QueuedCommand[]): () => string {
   const { frontend, user, namespace, address, choice, transaction } = session;

@@ -1,8 +1,7 @@
 /**
  * Stores scripts in the system namespace, so that all members know them. Even a user that may write no key
  * can load scripts, and the system namespace keeps its tombstones. So the store is a cache of a fixed size: a
- * script's SHA1 selects one of 64 keys (buckets), each of which holds the newest scripts that fit
- * (design/requests.md#resource-limits).
+ * script's SHA1 selects one of 64 keys (buckets), each of which holds the newest scripts that fit.
  *
  * Buckets are read and written by quorums of this region, and reach other regions like any key. Concurrent
  * writes leave siblings. A read takes the scripts of all of them, and the next write replaces them.

@@ -1,4 +1,12 @@
-/** What a connection has queued since MULTI, and the key that it watches. See `transactions.ts`. */
+/**
+ * What a connection has queued since MULTI, and the key that it watches. See `transactions.ts`.
+ *
+ * The commands that depend on a rejected one fail too. After a rejected `SELECT`, commands on keys fail
+ * instead of reaching the wrong database. A rejected transaction answers `EXECABORT` until it is ended,
+ * because some libraries never send `EXEC` after an error, and take `QUEUED` for success. Ending the
+ * transaction at once would run the rest of the pipeline outside it. A rejection that Redis would give too is
+ * marked as such, and leaves the transaction queuing, as clients expect. An unmarked one takes the safe path.
+ */
 import {
   type Bytes,
   DEFAULT_LIMITS,
