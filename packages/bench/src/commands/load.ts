@@ -7,7 +7,6 @@ import {
   compactionSummary,
   compactionText,
   loadText,
-  STORES,
   summaryTable,
   sustainedText,
   type LoadResults,
@@ -17,7 +16,6 @@ import { runLine } from "../rounds/machine.ts";
 import { runCompaction } from "../scale/compaction.ts";
 import { runLoad, type LoadOptions } from "../scale/load.ts";
 import { runSustained } from "../scale/sustained.ts";
-import { settingsText } from "../systems/cassandra-settings.ts";
 import { deliver, wholeNumber, type CommonFlags } from "./common-flags.ts";
 
 const MIB = 2 ** 20;
@@ -119,6 +117,4 @@ function publish(measured: LoadResults): void {
   writeDocument("docs/benchmark.svg", loadChart(run));
   writeTable("load", loadText(run));
   writeTable("single-digit", summaryTable(run));
-  if (measured.stores.some(({ name }) => name === STORES.cassandra))
-    writeTable("cassandra", `\`\`\`text\n${settingsText(run.method.memoryBytes)}\n\`\`\``);
 }

@@ -1,5 +1,4 @@
 import { expect, it } from "vitest";
-import { settingsText } from "../systems/cassandra-settings.ts";
 import { loadChart } from "./chart.ts";
 import {
   combined,
@@ -56,10 +55,9 @@ it("replaces only the stores that were measured again, unless the method has cha
   expect(combined(run, { ...earlier, method: { ...method, keys: 10 } }).stores).toEqual([store]);
 });
 
-it("has published the settings that Cassandra gets, and the recorded results", () => {
+it("has published the recorded results", () => {
   const recorded = JSON.parse(readDocument("docs/benchmark.json")) as LoadResults;
   const page = readDocument("docs/concepts/performance.md");
-  expect(page).toContain(settingsText(recorded.method.memoryBytes));
   expect(page).toContain(loadText(recorded));
   expect(readDocument("docs/benchmark.svg")).toBe(loadChart(recorded));
 });

@@ -1,4 +1,4 @@
-/** How the benchmark configures Cassandra. The documents publish these settings with the results. */
+/** How the benchmark configures Cassandra. The published results link to this file. */
 
 export const CASSANDRA_VERSION = "5.0.9";
 
@@ -46,16 +46,4 @@ export function tuningFlags(memoryBytes: number): string[] {
   const [heap, young] = [3, 6].map((parts) => `${Math.floor(memoryBytes / parts / 2 ** 20)}m`);
   const sizes = [`-Xms${heap}`, `-Xmx${heap}`, `-Xmn${young}`, "-Xss256k"];
   return [...sizes, "-XX:+UseParallelGC", "-XX:+PerfDisableSharedMem"];
-}
-
-export function settingsText(memoryBytes: number): string {
-  return [
-    "# JVM",
-    tuningFlags(memoryBytes).join(" "),
-    "\n# cassandra.yaml, without addresses and tokens",
-    ...Object.entries(SETTINGS).map(([name, value]) => `${name}: ${JSON.stringify(value)}`),
-    "\n# Schema",
-    KEYSPACE,
-    TABLE,
-  ].join("\n");
 }
