@@ -220,7 +220,8 @@ function writeIf(
   call.wantReceipt = true;
   call.timeoutMs = options.timeoutMs;
   slot.conditional(session.frontend.member, (asked, result) => {
-    const answer = options.keepsTtl && result.code === "OK" ? decodeAnswer(result.bytes, 1) : null;
+    // A limit can abort the program, although the request itself has succeeded.
+    const answer = options.keepsTtl && result.bytes !== null ? decodeAnswer(result.bytes, 1) : null;
     if (typeof answer?.replies === "string") asked.error(answer.replies);
     else if (result.code === "OK") reply(asked, result);
     else asked.error(`CONDITION the condition was not met; nothing was written; ${found(result)}`);
