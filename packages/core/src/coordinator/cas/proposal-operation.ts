@@ -254,11 +254,13 @@ export class ProposalOperation extends CoordinatorOperation implements RecordHan
       ({ isOffer, requester, envelope }) =>
         isOffer && plan.outcomes.find(requester, envelope.id)?.isLeftOut === true,
     );
+    // Logging has just woken all acceptors, so a spare would save little, and the first answers come sooner.
+    const isForAll = corrupt !== 0 || this.#phase.name === "logging";
     this.#enter("accepting");
     const proposal = { ballot, outcomes: plan.outcomes.encode(), record };
     const isSent = (replica: MemberId): boolean =>
       this.#acceptors.accept(replica, this.#deadline, replica === corrupt, proposal);
-    this.#begin(isSent, corrupt !== 0);
+    this.#begin(isSent, isForAll);
   }
 
   override onAccepted(peer: MemberId, code: OutcomeCode, promised: Ballot): void {
