@@ -23,7 +23,10 @@ test("undo and history preserve value types, even when the bytes are identical",
   const to = await quietInstant();
   await client.hset("retyped", "a", "b");
   await site.backedUp(1);
-  expect(await site.run("backup history user --from archive")).toContain('hash {"name": "ann"}');
+  expect(await site.run("backup history user --from archive")).toMatch(
+    /hash {"name": "ann"}[^]*\nthe archive ends at 2/,
+  );
+  expect(await site.run("backup log --from archive")).toMatch(/^time +region +puts +deletes\n\S+ +region-1 /);
   await site.run(`restore --from archive --at ${from} --into before`);
   expect(await site.contents(1, "before")).toEqual(before);
   const undone = await site.begin(`restore --from archive --undo ${from}..${to} --yes`).ended;

@@ -229,24 +229,34 @@ export async function printLog(
   const lastMs = Math.max(...catalog.streams.map(endMsOf));
   const { since, until: toMs = since === undefined ? lastMs : Math.min(lastMs, since + LOG_MS) } = options;
   const period: Period = { fromMs: since ?? toMs - LOG_MS, toMs };
-  const counts = new Map<number, { puts: number; deletes: number }>();
-  await promised(
-    changesBetween(archive, catalog, period, ({ storageKey, record, ms }) => {
-      const policy = policies.get(namespaceOfRecordKey(storageKey));
-      if (policy === undefined) return;
-      const atMs = Math.floor(ms / 1_000) * 1_000;
-      const count = counts.get(atMs) ?? { puts: 0, deletes: 0 };
-      counts.set(atMs, count);
-      count[liveValues(record, policy, ms).length > 0 ? "puts" : "deletes"]++;
-    }),
-  );
-  const seconds = [...counts].sort(([a], [b]) => a - b).map(([atMs, count]) => ({ atMs, ...count }));
+  // The log of each region also has the writes of the others, so a sum would count them several times.
+  const regions = [...new Set(catalog.streams.map(({ region }) => region))].sort();
+  const counts = new Map<string, { atMs: number; region: string; puts: number; deletes: number }>();
+  for (const region of regions) {
+    const streams = catalog.streams.filter((stream) => stream.region === region);
+    await promised(
+      changesBetween(archive, { ...catalog, streams }, period, ({ storageKey, record, ms }) => {
+        const policy = policies.get(namespaceOfRecordKey(storageKey));
+        if (policy === undefined) return;
+        const atMs = Math.floor(ms / 1_000) * 1_000;
+        const count = counts.get(`${atMs} ${region}`) ?? { atMs, region, puts: 0, deletes: 0 };
+        counts.set(`${atMs} ${region}`, count);
+        count[liveValues(record, policy, ms).length > 0 ? "puts" : "deletes"]++;
+      }),
+    );
+  }
+  const seconds = [...counts.values()].sort((a, b) => a.atMs - b.atMs);
   if (options.json === true) return printJson(terminal, { ...period, seconds });
-  const rows = seconds.map(({ atMs, puts, deletes }) => [instantText(atMs), String(puts), String(deletes)]);
+  const rows = seconds.map(({ atMs, region, puts, deletes }) => [
+    instantText(atMs),
+    region,
+    String(puts),
+    String(deletes),
+  ]);
   terminal.out(
     rows.length === 0
       ? `the archive contains no changes ${periodText(period)}\n`
-      : table(["time", "puts", "deletes"], rows),
+      : table(["time", "region", "puts", "deletes"], rows),
   );
 }
 
@@ -292,5 +302,7 @@ export async function printHistory(
     );
     terminal.out(table(["since", "expires", "value"], rows));
   }
+  if (options.json !== true)
+    terminal.out(`the archive ends at ${exactText(Math.max(0, ...catalog.streams.map(endMsOf)))}\n`);
   return states.length === 0 ? EXIT.no : EXIT.yes;
 }

@@ -416,7 +416,7 @@ test.each<[number, number, object, RegExp, string]>([
     2_000,
     8_000,
     {},
-    /^4 .*1 key would be reverted.*would be deleted \(.*\)\nthis requires confirmation/s,
+    /^4 .*revert k2 \(second\)\n.*1 key would be reverted.*would be deleted \(.*\)\nthis requires confirmation/s,
     "b",
   ],
   [2_000, 8_000, { json: true }, /^4 .*"isWritten": false.*\}\n$/s, "b"],

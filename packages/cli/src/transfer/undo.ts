@@ -34,7 +34,7 @@ import { EXIT, type ExitCode, usage, refusal } from "../shell/failure.ts";
 import type { Terminal } from "../shell/terminal.ts";
 import { conclude, partialFailure } from "./conclude.ts";
 import { type RestoreOptions, noMatchText, restoreWorkers } from "./restore.ts";
-import { type LinkedNamespace, Undoer } from "./undoer.ts";
+import { EXAMPLES_MAX, type LinkedNamespace, Undoer } from "./undoer.ts";
 import { withProgress } from "./with-progress.ts";
 
 /** A running backup catches up to the current time within this time. */
@@ -88,7 +88,8 @@ export async function undo(
     }
     // Keys are written by name, so the writes continue if a namespace is deleted and created again.
     await withLinks(link, sources, omissions);
-    return concludeUndo(archive.manifest.cluster, counts, period, omissions, options, terminal);
+    const examples = results.flatMap((result) => result.examples).slice(0, EXAMPLES_MAX);
+    return concludeUndo(archive.manifest.cluster, { counts, examples }, period, omissions, options, terminal);
   });
 }
 
@@ -137,20 +138,28 @@ async function undoSlots(
       throw undoer.hasSent && worker.count === 1 ? partialFailure(error) : error;
     });
   }
-  return { counts: undoer.counts, keys: omissions.keys, warnings: omissions.warnings };
+  return {
+    counts: undoer.counts,
+    examples: undoer.examples,
+    keys: omissions.keys,
+    warnings: omissions.warnings,
+  };
 }
 
 /** Prints the result, which is a preview unless the undo was confirmed. */
 async function concludeUndo(
   cluster: string,
-  counts: Undoer["counts"],
+  { counts, examples }: Pick<Undoer, "counts" | "examples">,
   period: Period,
   omissions: Omissions,
   options: RestoreOptions & ConfirmationOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   const { prefix = "" } = options;
+  const unlisted = counts.restored + counts.deleted - examples.length;
   const lines = [
+    ...examples.toSorted(),
+    ...(unlisted === 0 ? [] : [`and ${unlisted} more`]),
     `changes ${periodText(period)}:`,
     `  ${keyCount(counts.restored)} ${options.yes === true ? "" : "would be "}reverted`,
     `  ${keyCount(counts.deleted)} ${options.yes === true ? "" : "would be "}deleted (created in this period)`,

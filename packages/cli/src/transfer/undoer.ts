@@ -35,6 +35,7 @@ import {
 import type { Words } from "../client/connection.ts";
 import type { RegionLink } from "../client/region-link.ts";
 import { ReplyMap } from "../client/reply-map.ts";
+import { shownBytes } from "../output/printable.ts";
 import { Failure } from "../shell/failure.ts";
 import { type Value, callIn, inNamespace, namingKey, putCommand, valueOf } from "./key-writer.ts";
 import { SpaceGate, diskBytesOf } from "./space-gate.ts";
@@ -44,6 +45,9 @@ const BATCHES_AT_ONCE = 4;
 
 const RACED_AND_LOST =
   "were written by a client during the undo, which replaced a value that is too large for the conflict ledger";
+
+export const EXAMPLES_MAX = 20;
+const KEY_CHARS_MAX = 80;
 
 /** A namespace with its current policy, and a link to a region that serves it. */
 export interface LinkedNamespace extends FollowedNamespace {
@@ -83,6 +87,8 @@ export class Undoer {
   readonly #sources: readonly LinkedNamespace[];
   readonly #writes: boolean;
   readonly counts: Record<Outcome, number> = { restored: 0, deleted: 0, already: 0, left: 0 };
+  /** The first keys that were reverted or deleted, as lines for the operator. */
+  readonly examples: string[] = [];
   readonly #omissions: Omissions;
   readonly #gates = new Map<string, SpaceGate>();
 
@@ -217,6 +223,10 @@ export class Undoer {
         "need another --undo later, because the writes to undo have not arrived in this region yet",
       );
     this.counts[outcome]++;
+    if ((outcome === "restored" || outcome === "deleted") && this.examples.length < EXAMPLES_MAX)
+      this.examples.push(
+        `${outcome === "deleted" ? "delete" : "revert"} ${shownBytes(key, KEY_CHARS_MAX)} (${namespace})`,
+      );
     if (outcome === "restored" && losesSiblings) omit(LOST_SIBLINGS);
     if (outcome === "left") omit("were skipped because they changed again after this period");
   }
