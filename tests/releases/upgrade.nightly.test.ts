@@ -193,6 +193,7 @@ test.each([
         await (build === newer ? cluster.restart(build, id) : cluster.rollBack(build, id));
         versions[id - 1] = build.version;
         expect(await cluster.versions()).toEqual(versions);
+        if (build === newer && id === MEMBERS.at(-1)) await restartNodeRedis();
         await load.makesProgress();
       }
     };

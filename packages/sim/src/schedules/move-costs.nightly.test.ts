@@ -81,8 +81,8 @@ testPlanted([
     patches: [
       patch(
         "coordinator/write/replication.ts",
-        "this.#round = round;",
-        "this.#round = round; this.#sendLearner();",
+        "this.#message = message;",
+        "this.#message = message; this.#sendLearner();",
       ),
     ],
     run: writesWhileCopying,
