@@ -28,7 +28,7 @@ import { underLoad } from "../../fixtures/backups.fixture.ts";
 import { startCluster, clientAt, errorOutputOf } from "../../fixtures/local-cluster.fixture.ts";
 
 const MIB = 1024 * 1024;
-const [, PERMISSIONS = ""] = /The import needs `([^`]+)`/.exec(read("docs/guides/migrate.md")) ?? [];
+const [, PERMISSIONS = ""] = /import\s+needs\s+`([^`]+)`/.exec(read("docs/guides/migrate.md")) ?? [];
 const urlOf = (port: number): string => `redis://127.0.0.1:${port}/0`;
 const startSite = (): Promise<LocalCluster> =>
   startCluster("--members", "1", "--namespace", "second:siblings");
