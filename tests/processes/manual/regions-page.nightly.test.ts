@@ -299,8 +299,12 @@ describe("a cluster that began in one region", NEEDS, () => {
     await soon(async () => expect(await follow("kvorum status")).toContain("all 5 members are serving"));
     await follow("kvorum moves --wait");
     await followSetup("us/us-1 us/us-2 us/us-3 --witness tie");
-    const [, command = ""] =
-      /^ +(kvorum namespace regions default .*)$/m.exec(await soon(() => follow("kvorum status"))) ?? [];
+    const advice = /kvorum namespace regions default .*/;
+    const command = await soon(async () => {
+      const status = await follow("kvorum status");
+      expect(status).toMatch(advice);
+      return advice.exec(status)?.[0] ?? "";
+    });
     expect(await follow(command)).toContain("default is in eu and us and witness");
     await untilReply("us", "get greeting", "hello");
   });
