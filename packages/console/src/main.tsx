@@ -62,6 +62,7 @@ function Console({ hasNewLogin, restart }: { hasNewLogin: boolean; restart: Rest
     <>
       <Header
         overview={overview}
+        isLoading={isLoading}
         tab={tab}
         namespace={namespaceOfLink(fragment)}
         lookUp={lookUp}
@@ -142,13 +143,14 @@ function Brand(): JSX.Element {
 
 function Header(props: {
   overview: Overview | null;
+  isLoading: boolean;
   tab: keyof typeof TABS;
   /** The namespace that the page shows, if any. */
   namespace: string | undefined;
   lookUp: () => void;
   restart: Restart;
 }): JSX.Element {
-  const { overview, tab, lookUp, restart } = props;
+  const { overview, isLoading, tab, lookUp, restart } = props;
   const names = overview?.namespaces.map(({ name }) => name);
   const current = props.namespace ?? names?.[0] ?? "default";
   const find = (form: HTMLFormElement): void => {
@@ -179,7 +181,7 @@ function Header(props: {
           find(event.currentTarget);
         }}
       >
-        {names?.length !== 1 && <NamespaceField names={names} value={current} />}
+        {!isLoading && names?.length !== 1 && <NamespaceField names={names} value={current} />}
         <input
           name="key"
           aria-label="Key"

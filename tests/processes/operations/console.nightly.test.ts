@@ -221,7 +221,10 @@ describe("the console", needs("chromium"), () => {
 
     const page = await open(2);
     await headline(page, "All keys are readable");
-    for (const name of ["Tab", "Tab", "Tab", "Tab", "Tab"]) await page.keyboard.press(name);
+    const focused = page.getByLabel("Key", { exact: true }).and(page.locator(":focus"));
+    for (let presses = 0; presses < 6 && (await focused.count()) === 0; presses++)
+      await page.keyboard.press("Tab");
+    expect(await focused.count()).toBe(1);
     await page.keyboard.type(`${markup}/+#\\x00\\xff\n`);
     await headline(page, `${markup}/+#\\x00\\xff`);
     await page.getByRole("region", { name: "siblings" }).getByText(`c${markup}`).first().waitFor();

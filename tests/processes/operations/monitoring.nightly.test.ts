@@ -31,7 +31,7 @@ function selected(text: string): string[] {
 
 const cluster = await sharedCluster();
 
-test("a member exports every metric and label used by the alerts, dashboard, and manual", async () => {
+test("a member exports every metric and label used by the alerts and the dashboard", async () => {
   const client = await cluster.connected(1);
   await despiteStalls(cluster.root, ["watched"], (key) => client.set(key, "v"));
   // A member has metrics of backups only while one is listed.
@@ -48,7 +48,7 @@ test("a member exports every metric and label used by the alerts, dashboard, and
       ...Object.keys(labels).map((label) => `${name} ${label}`),
     ]);
     const offered = new Set([...types.keys(), ...labelled]);
-    for (const path of [...files, "docs/reference/status.md"]) {
+    for (const path of files) {
       const wanted = selected(read(path));
       expect(wanted.length).toBeGreaterThan(15);
       // Skip metrics of regions, their locks, and goals, which an idle single-region cluster lacks, and

@@ -73,10 +73,12 @@ test("both regions keep serving during a network partition, and catch up afterwa
   expect(placed).toMatchObject({ code: 0, out: "notes is in region-1 and region-2 only\n" });
   expect((await at(4, "get", "ann", ...notes)).out).toBe("hello\n");
   expect((await at(4, "put", "bob", "hi", ...notes)).code).toBe(0);
+  // Only a pinned deciding region needs the operator. Any other follows the namespace's regions.
+  expect((await at(3, "namespace", "deciders", "notes", "region-1")).code).toBe(0);
   expect((await at(3, "namespace", "regions", "notes", "region-2")).err).toContain(
-    "first run: kvorum namespace deciders notes region-2",
+    "first run: kvorum namespace deciders notes auto",
   );
-  expect((await at(3, "namespace", "deciders", "notes", "region-2")).code).toBe(0);
+  expect((await at(3, "namespace", "deciders", "notes", "auto")).code).toBe(0);
   expect((await at(3, "namespace", "regions", "notes", "region-2")).out).toMatch(
     /^notes is in region-2 only\nregion-1 is deleting its copy of notes, /,
   );
