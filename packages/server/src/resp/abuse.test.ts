@@ -28,15 +28,18 @@ async function expectNothingHeld({ server }: TestFrontend): Promise<void> {
   expect([unfinished.bytes, inFlight.bytes, output.bytes, reading.bytes]).toEqual([0, 0, 0, 0]);
 }
 
+/** Sends `text`, and waits until the server has read it. */
+async function sendAll({ server }: TestFrontend, client: TestClient, text: string): Promise<void> {
+  const { bytesIn } = server.stats;
+  client.send(text);
+  await untilTrue(() => server.stats.bytesIn >= bytesIn + text.length);
+  await nextTurn();
+}
+
 /** Connects a client that sends an incomplete SET: only `bytes` bytes of a 1,000,000-byte value. */
 async function half(frontend: TestFrontend, bytes: number): Promise<TestClient> {
   const client = await TestClient.connect(frontend.port);
-  const { bytesIn } = frontend.server.stats;
-  const head = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n";
-  client.send(head);
-  client.send("x".repeat(bytes));
-  await untilTrue(() => frontend.server.stats.bytesIn >= bytesIn + head.length + bytes);
-  await nextTurn();
+  await sendAll(frontend, client, `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1000000\r\n${"x".repeat(bytes)}`);
   return client;
 }
 
@@ -48,8 +51,14 @@ describe("incomplete requests", () => {
     const light = await half(frontend, 100);
     const clients: TestClient[] = [];
     // Ask the server, because the error may reach its client only after the next one has connected.
-    for (let i = 0; frontend.server.disconnects.count("totalInputBuffer") === 0; i++)
-      clients.push(await half(frontend, 700 * KIB + i * KIB));
+    const hasRoom = (): boolean => frontend.server.disconnects.count("totalInputBuffer") === 0;
+    while (hasRoom()) {
+      const client = await half(frontend, 0);
+      clients.push(client);
+      // Sending stops when a client is closed, because the rest of a value could exceed the budget again.
+      for (let piece = 0; piece < 14 && hasRoom(); piece++)
+        await sendAll(frontend, client, "x".repeat(50 * KIB));
+    }
     expect(clients.length).toBeGreaterThan(8);
     await untilTrue(() => clients.some(({ text }) => text !== ""));
     const heavy = clients.find(({ text }) => text !== "");
