@@ -40,21 +40,31 @@ const CONDITIONAL_WRITES = [
   "KV.FIELDS $key SET f 1",
 ];
 
-const ROWS = (read("docs/concepts/consistency.md").split("## R and W by policy")[1] ?? "")
+const TABLE = (read("docs/concepts/consistency.md").split("## R and W by policy")[1] ?? "")
   .split("\n")
-  .filter((line) => /^\| (No )?`/.test(line))
+  .filter((line) => /^\| `/.test(line))
   .map((line) =>
     line
       .split("|")
       .slice(1, -1)
       .map((cell) => cell.replaceAll("`", "").trim()),
   );
+const READ_COLUMN = 1;
+/** Each row of the table applies to R and to W. A read without R is described below the table. */
+const optionsUnder = (policy: string): (readonly [option: string, row: readonly string[]])[] => [
+  ["", ["", policy === "strong" ? "Majority of regions" : "Local majority"]],
+  ...TABLE.flatMap((row) => ["R", "W"].map((name) => [`${name} ${row[0]}`, row] as const)),
+];
+
+test("the table has a row for each named quorum", () => {
+  expect(TABLE.map(([name]) => name)).toEqual(["one", "quorum", "all", "each_quorum"]);
+});
 
 describe.each([
-  ["siblings", 1, 2],
-  ["lww", 1, 2],
-  ["merge", 3, 3],
-  ["strong", 4, 4],
+  ["siblings", 1, 3],
+  ["lww", 1, 3],
+  ["merge", 2, 2],
+  ["strong", 3, 3],
 ] as const)("under %s", (policy, plainColumn, conditionalColumn) => {
   const cluster = new VirtualCluster({ members: 9, regions: 3, policy });
   const { sim } = cluster;
@@ -109,8 +119,7 @@ describe.each([
   test.each(Object.keys(FAULTS) as Fault[])("the table says which requests fail without %s", (fault) => {
     sim.isolate(FAULTS[fault]);
     sim.pass(3_000);
-    const wrong = ROWS.flatMap((row) => {
-      const option = row[0] === "No R" ? "" : (row[0] ?? "");
+    const wrong = optionsUnder(policy).flatMap(([option, row]) => {
       const cases: (readonly [string, number])[] = option.startsWith("W")
         ? [
             ["SET $key 1", plainColumn],
@@ -118,7 +127,7 @@ describe.each([
             [option === "W one" ? "SET $key 1 ; DEL $key" : "DEL $key", plainColumn],
             ["INCR $key", conditionalColumn],
           ]
-        : [["KV.GET $key", plainColumn]];
+        : [["KV.GET $key", READ_COLUMN]];
       return cases.flatMap(([command, column]) => {
         const reply = ask(option, command);
         const terms = (row[column] ?? "").toLowerCase().split(", and ");
@@ -133,7 +142,6 @@ describe.each([
     sim.healAll();
     sim.passUntil(30_000, () => sim.isFullyUp(sim.ids));
     expect(wrong).toEqual([]);
-    expect(ROWS.length).toBeGreaterThan(8);
   });
 
   test("a cluster client that checks the state can connect wherever a read succeeds", () => {

@@ -43,7 +43,13 @@ async function expectWhole(dir: string): Promise<string[]> {
 /** A copy of an open directory has what a kill would leave. */
 function killed(dir: string): string {
   const copy = temporaryDirectory();
-  cpSync(dir, copy, { recursive: true, filter: (path) => !path.includes("copy-marker") });
+  try {
+    cpSync(dir, copy, { recursive: true, filter: (path) => !path.includes("copy-marker") });
+  } catch (error) {
+    // RocksDB deletes obsolete files in the background, so one can vanish between the listing and its copy.
+    if ((error as NodeJS.ErrnoException).code === "ENOENT" && existsSync(dir)) return killed(dir);
+    throw error;
+  }
   return copy;
 }
 
