@@ -1,11 +1,11 @@
 import { execSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Events } from "@kvorum/core";
 import { AsyncStorage, autoIteration } from "@kvorum/core/testing";
 import { until } from "@kvorum/testkit";
 import { expect, it } from "vitest";
-import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
+import { copyOfOpen, temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 import { openStorage } from "./open-storage.ts";
 
 async function opened(dir: string) {
@@ -40,17 +40,8 @@ async function expectWhole(dir: string): Promise<string[]> {
   return log;
 }
 
-/** A copy of an open directory has what a kill would leave. */
 function killed(dir: string): string {
-  const copy = temporaryDirectory();
-  try {
-    cpSync(dir, copy, { recursive: true, filter: (path) => !path.includes("copy-marker") });
-  } catch (error) {
-    // RocksDB deletes obsolete files in the background, so one can vanish between the listing and its copy.
-    if ((error as NodeJS.ErrnoException).code === "ENOENT" && existsSync(dir)) return killed(dir);
-    throw error;
-  }
-  return copy;
+  return copyOfOpen(dir, (path) => !path.includes("copy-marker"));
 }
 
 it.each([

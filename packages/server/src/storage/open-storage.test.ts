@@ -16,7 +16,7 @@ import { autoIteration, AsyncStorage, storageConformance } from "@kvorum/core/te
 import { assert, describe, expect, it, onTestFinished } from "vitest";
 import { type OpenedStorage, openStorage, type OpenStorageOptions } from "./open-storage.ts";
 import { openRocksEngine } from "./rocks-engine.ts";
-import { temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
+import { copyOfOpen, temporaryDirectory } from "../fixtures/storage/temporary-directory.fixture.ts";
 
 const fatals: string[] = [];
 const events: Events = {
@@ -48,8 +48,7 @@ async function withoutOlderLog(): Promise<string> {
     await asker.range("a", "z", 1, 1);
   };
   await write("a");
-  const cut = join(temporaryDirectory(), "data");
-  cpSync(dir, cut, { recursive: true });
+  const cut = copyOfOpen(dir);
   const [log = ""] = readdirSync(join(cut, "engine")).filter((name) => /^\d+\.log$/.test(name));
   const { size } = statSync(join(cut, "engine", log));
   await write("b");
@@ -204,9 +203,7 @@ describe("a storage directory", () => {
     expect(back.suspectedLoss?.text).toContain("older than the journal");
     back.suspectedLoss?.resolve();
     await back.asker.flush();
-    // Copy the directory while it is open, to get the state that a kill would leave.
-    const killed = join(temporaryDirectory(), "data");
-    cpSync(dir, killed, { recursive: true });
+    const killed = copyOfOpen(dir);
     await back.close();
     const next = await opened(killed);
     expect(next.report.hasLostCommits).toBe(false);
@@ -250,8 +247,7 @@ describe("a storage directory", () => {
     await first.close();
     const second = await opened(dir, { limits });
     await fill(second.asker, "after".repeat(20));
-    const killed = join(temporaryDirectory(), "data");
-    cpSync(dir, killed, { recursive: true });
+    const killed = copyOfOpen(dir);
     await second.close();
     const cut = join(temporaryDirectory(), "cut");
     cpSync(killed, cut, { recursive: true });
