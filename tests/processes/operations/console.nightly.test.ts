@@ -226,7 +226,8 @@ describe("the console", needs("chromium"), () => {
       await page.keyboard.press("Tab");
     expect(await focused.count()).toBe(1);
     await page.keyboard.type(`${markup}/+#\\x00\\xff\n`);
-    await headline(page, `${markup}/+#\\x00\\xff`);
+    // A key that is not UTF-8 is shown with its spaces escaped.
+    await headline(page, `${markup.replaceAll(" ", "\\x20")}/+#\\x00\\xff`);
     await page.getByRole("region", { name: "siblings" }).getByText(`c${markup}`).first().waitFor();
     await card(page, "Conflict ledger").getByText(`a${markup}`).first().waitFor();
     expect(await card(page, "Replicas").getByRole("row").count()).toBe(4);
