@@ -33,11 +33,7 @@ async function start(regions: number, ...namespaces: string[]): Promise<void> {
   await cluster.do("stop", ...cluster.members);
   await cluster.clearFaults();
   const client = await cluster.connected(1);
-  if (regions > 1) {
-    // The libraries use database 1, which is `strong` at first, and so unavailable in an isolated region.
-    await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "locks", "DATABASE", "3"));
-    await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "app", "DATABASE", "1"));
-  }
+  if (regions > 1) await eventually(() => client.call("KV.ADMIN", "SET-NAMESPACE", "app", "DATABASE", "1"));
   await eventually(() =>
     client.call("KV.ADMIN", "SET-NAMESPACE", "cache", "MULTI-KEY", "batch", "DATABASE", BATCH_DATABASE),
   );

@@ -161,6 +161,8 @@ describe("the console", needs("chromium"), () => {
 
   test("shows partition moves to a new member until they complete", async () => {
     const page = await open(0);
+    // A member that an earlier test has paused counts as unsteady for up to a minute.
+    await headline(page, HEALTHY);
     // Paused moves cannot end before the page has shown them.
     await eventually(async () => expect((await sandbox.run("moves", "pause")).code).toBe(0));
     // Record everything that the page displays, however briefly.

@@ -56,6 +56,12 @@ export const PAXOS_BUGS: readonly Mutant[] = [
         "else if (this.#acceptors.poll.isReached)",
         "else if (!this.#acceptors.poll.isLost)",
       ),
+      // The assertion would stop the member before the checker could see a stale read.
+      patch(
+        "coordinator/cas/fast-serial-read.ts",
+        "this.#promises.isClean && this.#acceptors.poll.isReached,",
+        "true,",
+      ),
     ],
     checkers: ["linearizability"],
     configSeed: 69,
