@@ -27,7 +27,7 @@ const UNUSED = [
   /^(test|bench|benchmark)\.js$/,
   /^tsconfig.*\.json$/,
   /\.fixture\./,
-  /^for-simulator\.js$/,
+  /^(for-simulator|volatile-files)\.js$/,
   /^(\.github|benchmarks?|docs|examples?|fixtures|integration|tests?)$/,
 ];
 /** Documents for developers of kvorum, which the package leaves out. */
