@@ -42,7 +42,7 @@ const CONDITIONAL_WRITES = [
 
 const TABLE = (read("docs/concepts/consistency.md").split("## R and W by policy")[1] ?? "")
   .split("\n")
-  .filter((line) => /^\| `/.test(line))
+  .filter((line) => line.startsWith("| `"))
   .map((line) =>
     line
       .split("|")
